@@ -1,12 +1,15 @@
 #include "cli/append_arguments.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <CLI/App.hpp>
+#include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,13 +17,12 @@
 
 #include "cli/flag_value.h"
 #include "cli/help_texts.h"
-#include "cli/join_arguments.h"
 #include "cli/line_joiner.h"
 #include "cli/options.h"
-#include "cli/whole_number.h"
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"
+#include "net/reading/stream_choice.h"
 #include "net/records/level_words.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
@@ -29,6 +31,46 @@
 #include "storage/format/record_batch.h"
 
 namespace lignum::cli {
+
+void JoinArguments::declare(CLI::App& verb, const std::string& usual) {
+  verb.add_option("--multiline", multiline,
+                  "auto: stack traces and indented lines belong to the line before them; off: each "
+                  "line is a record [" +
+                      usual + "]");
+  verb.add_option("--record-starts", record_starts,
+                  "A record starts at each line that matches this RE2 pattern: '^\\d{4}-'");
+}
+
+Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
+                         intake::InputFormat format) {
+  const std::string& multiline = arguments.multiline;
+  if (!multiline.empty() && multiline != "auto" && multiline != "off") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--multiline takes auto or off, not '{}'; for a pattern, use "
+                            "--record-starts",
+                            multiline));
+  }
+  if (arguments.record_starts && !multiline.empty()) {
+    return fail(Errc::kInvalidArgument, "--multiline and --record-starts cannot be used together");
+  }
+  JoinRule rule{.kind = usual, .objects = format == intake::InputFormat::kJson};
+  if (!multiline.empty()) {
+    rule.kind = multiline == "auto" ? JoinRule::Kind::kAuto : JoinRule::Kind::kOff;
+  }
+  if (arguments.record_starts) {
+    TRY_ASSIGN(pattern,
+               flag_value("--record-starts", compile_record_start(*arguments.record_starts)));
+    rule.kind = JoinRule::Kind::kPattern;
+    rule.record_starts = std::move(pattern);
+  }
+  const bool has_lines =
+      format == intake::InputFormat::kLines || format == intake::InputFormat::kJson;
+  if (rule.kind != JoinRule::Kind::kOff && !has_lines) {
+    return fail(Errc::kInvalidArgument,
+                "--multiline and --record-starts cannot be used with --null or --records");
+  }
+  return rule;
+}
 
 namespace {
 
@@ -228,6 +270,101 @@ Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind u
     return fail(Errc::kInvalidArgument, "append -o takes only json");
   }
   options.json_acks = arguments.output == "json";
+  return options;
+}
+
+namespace {
+
+// The records of an agent are in one shard, and each is kept whatever it looks like.
+constexpr std::array<const char*, 10> kOnlyForAppend = {
+    "--null",  "--records", "--strict",   "--key-field", "--expect-offset",
+    "--batch", "--linger",  "--deadline", "--tee",       "--output"};
+
+// So that one can tell the machines apart that append to a stream.
+void add_host(intake::InputOptions& input) {
+  if (std::ranges::find(input.fields, "host", &Field::name) != input.fields.end()) return;
+  std::array<char, 256> name{};
+  if (::gethostname(name.data(), name.size() - 1) != 0) return;
+  input.fields.push_back({.name = "host", .value = name.data()});
+}
+
+}  // namespace
+
+void FollowArguments::declare(CLI::App& app) {
+  CLI::App* verb =
+      app.add_subcommand("follow", "Append log files and the journal to a stream as they grow");
+  verb->add_option("FILE", words,
+                   "Files or patterns ('/var/log/app/*.log'), and as the last word the stream")
+      ->required();
+  append.declare_flags(verb);
+  for (const char* flag : kOnlyForAppend) verb->remove_option(verb->get_option(flag));
+  append.join.declare(*verb, "auto");
+  verb->add_flag("--journal", from_journal, "Also read the journal of systemd; files are optional");
+  verb->add_option("--journal-directory", journal.folder,
+                   "Read the journal in this directory and those in it [that of this machine]");
+  verb->add_option("-u,--unit", journal.units,
+                   "Only the journal of this unit; a name or pattern, may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
+  verb->add_flag("--all-fields", journal.all_fields,
+                 "Also the journal's fields that hardly ever change, such as machine_id");
+  verb->add_option("--exclude", options.excluded,
+                   "Skip these files: a name ('*.tmp') or a path ('/srv/old/*'); may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
+  verb->add_flag("--from-end", options.from_end,
+                 "Skip what the files contain when they are followed for the first time");
+  verb->add_flag("--once", options.once, "End at the ends of the files");
+  verb->add_option("--state", options.state_file,
+                   "File for the positions [~/.local/state/logctl/follow-STREAM.json]");
+  verb->footer(help::kFollow);
+}
+
+Result<FollowOptions> resolve(const FollowArguments& arguments) {
+  FollowOptions options = arguments.options;
+  const JournalOptions& journal = arguments.journal;
+  const bool from_journal = arguments.from_journal || !journal.folder.empty();
+  if (!from_journal && (!journal.units.empty() || journal.all_fields)) {
+    return fail(Errc::kInvalidArgument, "--unit and --all-fields need --journal");
+  }
+  if (arguments.words.size() < 2 && !from_journal) {
+    return fail(Errc::kInvalidArgument,
+                "follow needs files and a stream: logctl follow FILE... STREAM; or the journal: "
+                "logctl follow --journal STREAM");
+  }
+  options.stream = arguments.words.back();
+  TRY_ASSIGN(name, parse_shard_name(options.stream));
+  if (name.shard || options.stream.find('/') != std::string::npos) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a stream; the last word names the stream: logctl follow "
+                            "FILE... STREAM",
+                            options.stream));
+  }
+  for (std::size_t i = 0; i + 1 < arguments.words.size(); ++i) {
+    if (arguments.words[i] == "-") {
+      return fail(Errc::kInvalidArgument,
+                  "follow reads files; for standard input, use 'logctl append'");
+    }
+    options.patterns.push_back(std::filesystem::absolute(arguments.words[i]).lexically_normal());
+  }
+  for (std::string& pattern : options.excluded) {
+    if (pattern.contains('/')) pattern = std::filesystem::absolute(pattern).lexically_normal();
+  }
+  TRY_ASSIGN(shared, resolve(arguments.append, JoinRule::Kind::kAuto));
+  options.input = std::move(shared.input);
+  options.input.from_file = true;
+  options.rule = std::move(shared.rule);
+  options.compression = std::move(shared.compression);
+  options.create = shared.create;
+  if (from_journal) {
+    options.journal = journal;
+    // Its entries say which host they are from.
+    options.journal->input = options.input;
+    options.journal->rule = options.rule;
+  }
+  add_host(options.input);
   return options;
 }
 

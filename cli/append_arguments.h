@@ -1,14 +1,14 @@
 #pragma once
 
-// The arguments of `append` as text, and their conversion to options.
+// The arguments of the verbs that write: `logctl append`, `pipe` and `follow`.
 
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "cli/join_arguments.h"
 #include "cli/line_joiner.h"
 #include "cli/options.h"
+#include "net/intake/item_reader.h"
 #include "raft/base/error.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
@@ -16,6 +16,23 @@ class App;
 }
 
 namespace lignum::cli {
+
+// The arguments that say which lines make up a record.
+
+struct JoinArguments {
+  // "auto" or "off". Empty: the verb's default.
+  std::string multiline;
+  std::optional<std::string> record_starts;
+
+  // Adds the flags to `verb`, which keeps references to this object. `usual`: the default.
+  void declare(CLI::App& verb, const std::string& usual);
+};
+
+// kInvalidArgument names the wrong argument.
+[[nodiscard]] Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
+                                       intake::InputFormat format);
+
+// The arguments of `append` as text, and their conversion to options.
 
 struct AppendArguments {
   bool null = false;
@@ -51,5 +68,23 @@ struct AppendArguments {
 // so.
 [[nodiscard]] Result<AppendOptions> resolve(const AppendArguments& arguments,
                                             JoinRule::Kind usual = JoinRule::Kind::kOff);
+
+// The arguments of `follow` as text, and their conversion to options.
+
+struct FollowArguments {
+  // The files, then the stream.
+  std::vector<std::string> words;
+  bool from_journal = false;
+  JournalOptions journal;
+  // Those that `append` has, too.
+  AppendArguments append;
+  FollowOptions options;  // those that need no conversion
+
+  // Adds the verb to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+};
+
+// kInvalidArgument names the wrong argument.
+[[nodiscard]] Result<FollowOptions> resolve(const FollowArguments& arguments);
 
 }  // namespace lignum::cli

@@ -12,13 +12,12 @@
 #include <string>
 #include <string_view>
 
-#include "cli/change_error.h"
+#include "cli/exit_code.h"
 #include "cli/input_file.h"
 #include "cli/options.h"
-#include "cli/read_ahead.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/reading/shard_name.h"
+#include "net/reading/stream_choice.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 

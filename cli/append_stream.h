@@ -5,10 +5,10 @@
 #include <cstddef>
 #include <string>
 
+#include "cli/input_file.h"
 #include "cli/options.h"
-#include "cli/read_ahead.h"
 #include "cli/verbs.h"
-#include "net/reading/shard_name.h"
+#include "net/reading/stream_choice.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

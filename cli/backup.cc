@@ -17,11 +17,8 @@
 #include <utility>
 #include <vector>
 
-#include "cli/confirm.h"
 #include "cli/exit_code.h"
-#include "cli/list_format.h"
 #include "cli/options.h"
-#include "cli/table.h"
 #include "cli/terminal.h"
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_expiry.h"

@@ -1,6 +1,6 @@
 #pragma once
 
-// The verbs `bench append`, `bench limit` and `bench read`.
+// `logctl bench`: runs the measurements of cli/bench and prints them.
 
 #include <atomic>
 #include <chrono>
@@ -9,14 +9,17 @@
 #include <string>
 #include <vector>
 
+#include "cli/bench/node_load.h"
+#include "cli/bench/workload.h"
 #include "cli/exit_code.h"
-#include "cli/list_format.h"
 #include "cli/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "storage/format/compression.h"
 
 namespace lignum::cli {
+
+// The verbs `bench append`, `bench limit` and `bench read`.
 
 inline constexpr std::size_t kRepeatMax = 1000;
 
@@ -76,5 +79,29 @@ struct BenchReadOptions {
 [[nodiscard]] Result<ExitCode> run_bench_read(Client& client, Terminal& terminal,
                                               const BenchReadOptions& options,
                                               const std::atomic<bool>& interrupted);
+
+// The results of one workload, measured on a node, on the limit, or on both.
+struct BenchCell {
+  Workload workload;
+  std::optional<Medians> append;
+  std::optional<Medians> limit;
+  std::optional<AckLedger::Result> verified;
+};
+
+// Returns a title, a heading, a line for each of the two, and their ratio.
+[[nodiscard]] std::string bench_table(const BenchCell& cell);
+// One line.
+[[nodiscard]] std::string bench_json(const BenchCell& cell);
+
+struct ReadReport {
+  std::string stream;
+  std::size_t runs = 0;
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  double records_per_second = 0;
+  double megabytes_per_second = 0;
+};
+[[nodiscard]] std::string read_table(const ReadReport& report);
+[[nodiscard]] std::string read_json(const ReadReport& report);
 
 }  // namespace lignum::cli

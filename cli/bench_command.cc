@@ -20,9 +20,8 @@
 
 #include "cli/bench.h"
 #include "cli/flag_value.h"
-#include "cli/list_format.h"
 #include "cli/options.h"
-#include "cli/whole_number.h"
+#include "cli/terminal.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "storage/format/compression.h"

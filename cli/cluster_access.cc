@@ -12,8 +12,7 @@
 #include "cli/flag_value.h"
 #include "cli/text_file.h"
 #include "net/client/client.h"
-#include "net/client/endpoint_text.h"
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

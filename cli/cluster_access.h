@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

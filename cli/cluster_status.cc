@@ -1,25 +1,27 @@
-// `logctl cluster status` asks every node for its state and shows them on one screen.
+// `logctl cluster status` and `cluster watch`: the state of a cluster, and a line for each change.
+
+#include "cli/cluster_status.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
+#include <expected>
+#include <map>
+#include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "cli/change_wait.h"
 #include "cli/exit_code.h"
-#include "cli/list_format.h"
 #include "cli/options.h"
-#include "cli/table.h"
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/cluster/cluster_json.h"
 #include "net/cluster/cluster_view.h"
-#include "net/cluster/member_client.h"
 #include "net/reading/pause.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
@@ -28,6 +30,124 @@
 namespace lignum::cli {
 
 namespace {
+
+// Waits for changes in a cluster.
+//
+// A node reports changes of nodes and streams at once. Leaders are not in the catalogue, and a node
+// that is down reports nothing, so the caller must look at all nodes once a second, too.
+class ChangeWait {
+ public:
+  // `access` as in net/cluster/cluster_view.h.
+  explicit ChangeWait(ClientOptions access) : access_(std::move(access)) {}
+
+  // Blocks until nodes or streams have changed since the last call, and for at most a second.
+  // Returns a client that can be asked for them; an error if no node answers. The first call
+  // returns at once.
+  [[nodiscard]] Result<std::unique_ptr<Client>> next(const std::vector<ClusterMember>& members);
+
+ private:
+  const ClientOptions access_;
+  Epoch known_;
+};
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+constexpr milliseconds kChangeWaitMax{1'000};
+// Changes come in bursts, for example when a script creates streams.
+constexpr milliseconds kChangeBurst{100};
+
+Result<std::unique_ptr<Client>> ChangeWait::next(const std::vector<ClusterMember>& members) {
+  const auto end = steady_clock::now() + kChangeWaitMax;
+  auto client = connect_to_any(members, access_, kChangeWaitMax);
+  const Result<Epoch> epoch =
+      client ? (*client)->wait_for_change(known_) : std::unexpected(client.error());
+  if (epoch && std::exchange(known_, *epoch) != *epoch) {
+    pause_for(kChangeBurst);
+    return client;
+  }
+  // Nodes that are down, overloaded or of an older version do not wait.
+  const auto rest = std::chrono::duration_cast<milliseconds>(end - steady_clock::now());
+  if (rest.count() > 0) pause_for(rest);
+  return client;
+}
+
+ClusterChange node_change(std::string_view kind, NodeId node, std::string_view what) {
+  return {.kind = kind, .text = fmt::format("node {} {}", node.value(), what), .node = node};
+}
+
+ClusterChange stream_change(std::string_view kind, const std::string& name, std::string_view what) {
+  return {.kind = kind, .text = fmt::format("stream {} {}", name, what), .stream = name};
+}
+
+}  // namespace
+
+std::vector<ClusterChange> ClusterChanges::update(const std::vector<NodeView>& nodes,
+                                                  const std::vector<StreamDescription>& streams) {
+  found_.clear();
+  update_nodes(nodes);
+  update_leaders(groups_of(nodes));
+  update_streams(streams);
+  if (std::exchange(first_, false)) {
+    std::erase_if(found_, [](const ClusterChange& each) { return each.kind != "node_silent"; });
+  }
+  return std::exchange(found_, {});
+}
+
+void ClusterChanges::update_nodes(const std::vector<NodeView>& nodes) {
+  std::map<NodeId, bool> now;
+  for (const NodeView& node : nodes) {
+    const NodeId id = node.member.node;
+    const bool answers = node.stat.has_value();
+    const auto before = nodes_.find(id);
+    // A node that joins is a member before it answers.
+    if (before == nodes_.end() && !answers && !first_) continue;
+    now[id] = answers;
+    if (before == nodes_.end() && answers) {
+      found_.push_back(node_change("node_joined", id, "joined"));
+    } else if (answers && !before->second) {
+      found_.push_back(node_change("node_back", id, "answers again"));
+    } else if (!answers && (before == nodes_.end() || before->second)) {
+      found_.push_back(node_change("node_silent", id, "does not answer"));
+    }
+  }
+  for (const auto& [id, answered] : nodes_) {
+    if (!now.contains(id)) found_.push_back(node_change("node_removed", id, "was removed"));
+  }
+  nodes_ = std::move(now);
+}
+
+void ClusterChanges::update_leaders(const std::vector<GroupView>& groups) {
+  for (const GroupView& group : groups) {
+    if (!group.leader) continue;
+    const auto [known, added] = leaders_.try_emplace(group.group, *group.leader);
+    if (!added && known->second == *group.leader) continue;
+    known->second = *group.leader;
+    found_.push_back(
+        {.kind = "leader_moved",
+         .text = fmt::format("node {} leads group {}", group.leader->value(), group.group.value()),
+         .node = group.leader,
+         .group = group.group});
+  }
+}
+
+void ClusterChanges::update_streams(const std::vector<StreamDescription>& streams) {
+  std::map<StreamId, std::string> now;
+  for (const StreamDescription& stream : streams) now.emplace(stream.id, stream.name);
+  for (const auto& [id, name] : streams_) {
+    if (!now.contains(id)) found_.push_back(stream_change("stream_deleted", name, "was deleted"));
+  }
+  for (const auto& [id, name] : now) {
+    if (!streams_.contains(id)) {
+      found_.push_back(stream_change("stream_created", name, "was created"));
+    }
+  }
+  streams_ = std::move(now);
+}
+
+namespace {
+
+// `logctl cluster status` asks every node for its state and shows them on one screen.
 
 constexpr std::chrono::milliseconds kSettle{500};
 
@@ -128,6 +248,54 @@ Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options
     const auto client = wait.next(members);
     if (!client) continue;
     if (auto now = (*client)->members()) members = *std::move(now);
+  }
+  return ExitCode::kInterrupted;
+}
+
+namespace {
+
+// `logctl cluster watch`: a line for each change in the cluster.
+
+namespace json = boost::json;
+
+void print(const Session& session, const ClusterChange& change, ListFormat format) {
+  Terminal& terminal = session.terminal;
+  const TimeUs now = std::chrono::duration_cast<std::chrono::microseconds>(
+                         std::chrono::system_clock::now().time_since_epoch())
+                         .count();
+  if (format != ListFormat::kJson) {
+    terminal.data(fmt::format("{} {}\n", short_time(now, session.global.zone), change.text));
+    return;
+  }
+  json::object out;
+  out["time"] = rfc3339(now, Zone::kUtc);
+  out["change"] = change.kind;
+  if (change.node) out["node"] = change.node->value();
+  if (change.group) out["group"] = change.group->value();
+  if (change.stream) out["stream"] = *change.stream;
+  terminal.data(json::serialize(out) + "\n");
+}
+
+}  // namespace
+
+Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) {
+  TRY_ASSIGN(members, session.client.members());
+  TRY_ASSIGN(streams, session.client.list_streams());
+  session.terminal.status(fmt::format("watching {} node{}; Ctrl-C ends", members.size(),
+                                      members.size() == 1 ? "" : "s"));
+  ClusterChanges changes;
+  const ClientOptions access = session.global.access.client();
+  ChangeWait wait(access);
+  while (!session.interrupted) {
+    for (const ClusterChange& change : changes.update(ask_all(members, access), streams)) {
+      print(session, change, options.format);
+    }
+    session.terminal.flush();
+    // If no node answers, the last known members and streams are kept.
+    const auto client = wait.next(members);
+    if (!client) continue;
+    if (auto now = (*client)->members()) members = *std::move(now);
+    if (auto now = (*client)->list_streams()) streams = *std::move(now);
   }
   return ExitCode::kInterrupted;
 }

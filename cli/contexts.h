@@ -1,5 +1,21 @@
 #pragma once
 
+// Named clusters: their file, and `logctl context ...`.
+
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cli/exit_code.h"
+#include "cli/options.h"
+#include "cli/terminal.h"
+#include "net/client/client_access.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
 // Contexts: names for clusters, each with the addresses of its nodes and a login, and the current
 // one.
 //
@@ -10,17 +26,6 @@
 //     login = "lignum://ada:lgn_x4...@10.0.0.1:7400,10.0.0.2:7400/ZeuH..."
 //     [contexts.test]
 //     endpoints = ["10.0.1.1:7400", "10.0.1.2:7400"]
-
-#include <map>
-#include <optional>
-#include <string>
-#include <string_view>
-#include <vector>
-
-#include "net/client/login_line.h"
-#include "raft/base/error.h"
-
-namespace lignum::cli {
 
 struct Context {
   // Not empty.
@@ -55,5 +60,10 @@ struct ConfigHome {
   std::optional<std::string> home;
 };
 [[nodiscard]] std::optional<std::string> config_path(const ConfigHome& home);
+
+// `path` is that of the configuration file.
+[[nodiscard]] Result<ExitCode> run_context(Terminal& terminal,
+                                           const std::optional<std::string>& path,
+                                           const ContextOptions& options);
 
 }  // namespace lignum::cli

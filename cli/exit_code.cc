@@ -1,5 +1,9 @@
 #include "cli/exit_code.h"
 
+#include <fmt/format.h>
+
+#include <expected>
+
 #include "raft/base/error.h"
 
 namespace lignum::cli {
@@ -47,6 +51,16 @@ ExitCode exit_code(Errc code) {
       return ExitCode::kFailed;
   }
   return ExitCode::kFailed;
+}
+
+std::unexpected<Error> explain(const Error& error, const Change& change) {
+  if (error.outcome_unknown()) {
+    return fail(error.code(), fmt::format("{} may or may not be {} ({}); {}", change.what,
+                                          change.done, error.message(), change.advice));
+  }
+  if (!error.may_retry()) return std::unexpected(error);
+  return fail(error.code(),
+              fmt::format("{} is not {}: {}", change.what, change.done, error.message()));
 }
 
 }  // namespace lignum::cli

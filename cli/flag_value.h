@@ -1,6 +1,9 @@
 #pragma once
 
+// Reads the values of flags.
+
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -10,6 +13,12 @@
 #include "raft/base/error.h"
 
 namespace lignum::cli {
+
+// Accepts only decimal digits: 010 is ten; signs, blanks, points and 0x10 are refused. Numbers
+// above `most` are refused, too. strtoull would return the largest number instead, and a trim would
+// delete everything.
+[[nodiscard]] Result<std::uint64_t> parse_whole_number(
+    std::string_view text, std::uint64_t most = std::numeric_limits<std::uint64_t>::max());
 
 // Returns `value`. If it is an error, adds the name of the flag to its message.
 template <class T>

@@ -12,7 +12,7 @@
 #include "cli/flag_value.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
-#include "net/client/endpoint_text.h"
+#include "net/client/client_access.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 

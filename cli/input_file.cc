@@ -8,9 +8,11 @@
 #include <sys/types.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstddef>
+#include <cstring>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -121,6 +123,34 @@ std::string InputPlace::how_to_go_on(std::string_view stream) const {
   return fmt::format("append the rest: {} -n +{} {} | logctl append {}",
                      format == intake::InputFormat::kNull ? "tail -z" : "tail", item,
                      shell_word(file), stream);
+}
+
+void ReadAhead::read_until(const Alarm& alarm) {
+  constexpr std::size_t kReadBytes = std::size_t{64} << 10;
+  input_.stop_at(&alarm);
+  bool more = true;
+  while (more && bytes_.size() + kReadBytes <= kBytesMax) {
+    const std::size_t filled = bytes_.size();
+    bytes_.resize(filled + kReadBytes);
+    const auto got = input_.read(bytes_.data() + filled, kReadBytes);
+    bytes_.resize(filled + (got ? *got : 0));
+    more = got && *got > 0;
+    ended_ = !more && (got || got.error().code() != Errc::kCancelled);
+  }
+  input_.stop_at(nullptr);
+}
+
+Result<std::size_t> ReadAhead::read(char* buffer, std::size_t bytes) {
+  if (given_ == bytes_.size()) {
+    // Gives the memory back.
+    if (!bytes_.empty()) bytes_ = std::string();
+    given_ = 0;
+    return input_.read(buffer, bytes);
+  }
+  const std::size_t count = std::min(bytes, bytes_.size() - given_);
+  std::memcpy(buffer, bytes_.data() + given_, count);
+  given_ += count;
+  return count;
 }
 
 }  // namespace lignum::cli

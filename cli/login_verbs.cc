@@ -14,17 +14,16 @@
 #include <utility>
 #include <vector>
 
+#include "cli/admin_arguments.h"
 #include "cli/cluster_access.h"
 #include "cli/contexts.h"
 #include "cli/exit_code.h"
 #include "cli/flag_value.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
-#include "cli/user_arguments.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/endpoint_text.h"
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 

@@ -12,9 +12,7 @@
 
 #include "cli/bench.h"
 #include "cli/cluster_access.h"
-#include "cli/context_lines.h"
 #include "cli/line_joiner.h"
-#include "cli/list_format.h"
 #include "cli/record_printer.h"
 #include "cli/terminal.h"
 #include "cli/verify.h"

@@ -1,3 +1,5 @@
+// `logctl read`, `tail` and `count`.
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -13,14 +15,11 @@
 #include <variant>
 #include <vector>
 
-#include "cli/context_lines.h"
-#include "cli/cursor_file.h"
 #include "cli/exit_code.h"
-#include "cli/highlighter.h"
 #include "cli/options.h"
-#include "cli/read_trouble.h"
 #include "cli/record_printer.h"
 #include "cli/terminal.h"
+#include "cli/text_file.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
@@ -28,16 +27,45 @@
 #include "net/query/matching.h"
 #include "net/query/query.h"
 #include "net/reading/pattern_tail.h"
+#include "net/reading/record_tally.h"
 #include "net/reading/reverse_tail.h"
 #include "net/reading/search_hint.h"
 #include "net/reading/stream_choice.h"
-#include "net/reading/time_range.h"
+#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
 namespace lignum::cli {
 
 namespace {
+
+// Messages about what a read did not return.
+
+std::string_view advice(Errc code) {
+  if (code == Errc::kNotFound) {
+    return "; 'logctl streams ls' lists the streams, and --query WORD searches for a word";
+  }
+  if (code == Errc::kTrimmed) return "; continue after the gap with --skip-gaps";
+  if (code == Errc::kTimeout) return "; wait longer with --timeout";
+  if (code == Errc::kCorrupt || code == Errc::kIo) {
+    return "; continue after the unreadable records with --skip-gaps, or with --from OFFSET of "
+           "STREAM/SHARD";
+  }
+  return "";
+}
+
+// "-- 5 records of app/0 are gone (0 to 4): trimmed --"
+std::string gap_text(const Gap& gap) {
+  return fmt::format("-- {} records of {}/{} {} ({} to {}): {} --", gap.to - gap.from, gap.stream,
+                     gap.shard.value(),
+                     gap.reason == Errc::kTrimmed ? "are gone" : "are unreadable", gap.from.value(),
+                     gap.to.value() - 1, errc_name(gap.reason));
+}
+
+// Adds to the message what the user can do.
+Error with_advice(const Error& error) {
+  return {error.code(), error.message() + std::string(advice(error.code()))};
+}
 
 // How often an idle tail looks whether it was interrupted.
 constexpr std::chrono::milliseconds kWait{200};
@@ -378,6 +406,60 @@ Outcome run_read(Session& session, const ReadOptions& options) {
   if (options.count_max == 0) return ExitCode::kOk;
   Reader reader(session, adapted, std::move(wanted));
   return reader.run();
+}
+
+namespace {
+
+// How often an idle count looks whether it was interrupted.
+constexpr std::chrono::milliseconds kCountWait{200};
+constexpr std::uint64_t kProgressEvery = 100'000;
+
+}  // namespace
+
+Outcome run_count(Session& session, const CountOptions& options) {
+  const ReadOptions& records = options.records;
+  const std::string since = records.event_since ? since_text(*records.event_since) : "";
+  TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
+  TailOptions what{.start = records.start,
+                   .until = records.until,
+                   .count = options.by,
+                   .skip_gaps = records.skip_gaps};
+  wanted.apply_to(what);
+  const auto named = choose_streams(session.client, records.streams, what);
+  if (!named) return std::unexpected(with_advice(named.error()));
+  const TailOptions where{.streams = what.streams, .shard = what.shard};
+  const auto opened = session.client.tail(std::move(what));
+  if (!opened) return std::unexpected(with_advice(opened.error()));
+  RecordTally tally(options.by);
+  while (!session.interrupted.load()) {
+    const auto item = (*opened)->next(kCountWait);
+    if (!item) return std::unexpected(with_advice(item.error()));
+    if (std::holds_alternative<Tail::End>(*item)) break;
+    if (const auto* gap = std::get_if<Gap>(&*item)) {
+      session.terminal.status(gap_text(*gap));
+    }
+    const std::uint64_t before = tally.total();
+    tally.add(query::counts_in(options.by, *item));
+    if (tally.total() / kProgressEvery > before / kProgressEvery) {
+      session.terminal.progress(fmt::format("{} records counted", grouped(tally.total())));
+    }
+  }
+  session.terminal.data(options.format == ListFormat::kJson ? tally.json()
+                                                            : tally.chart(session.global.zone));
+  if (const auto name = tally.missing_field()) {
+    session.terminal.status(missing_field_text(*name, tally.other_fields()));
+  }
+  if (!session.interrupted.load()) {
+    std::vector<query::AskedField> asked = wanted.asked_fields();
+    if (tally.total() > 0) {
+      std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
+    }
+    const auto hint = search_hint(session.client, where, std::move(asked));
+    if (hint) session.terminal.status(*hint);
+    return ExitCode::kOk;
+  }
+  session.terminal.status("interrupted: not all records were counted");
+  return ExitCode::kInterrupted;
 }
 
 }  // namespace lignum::cli

@@ -1,12 +1,17 @@
 #include "cli/record_printer.h"
 
 #include <fmt/format.h>
+#include <re2/re2.h>
+#include <re2/stringpiece.h>
 
+#include <algorithm>
 #include <array>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
 #include <cstddef>
+#include <iterator>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,7 +22,8 @@
 #include "net/client/client.h"
 #include "net/intake/record_json.h"
 #include "net/logger/log_text.h"
-#include "net/records/colors.h"
+#include "net/query/condition.h"
+#include "net/records/text_line.h"
 #include "net/text/quantity_text.h"
 #include "net/text/utf8.h"
 #include "raft/base/error.h"
@@ -26,6 +32,91 @@
 #include "storage/format/level.h"
 
 namespace lignum::cli {
+
+Result<FieldChoice> FieldChoice::parse(std::string_view text) {
+  FieldChoice choice;
+  choice.only_ = text.empty();
+  while (!text.empty()) {
+    std::string_view name = text.substr(0, text.find(','));
+    text.remove_prefix(std::min(text.size(), name.size() + 1));
+    const bool hides = name.starts_with('-');
+    if (hides) name.remove_prefix(1);
+    if (name.empty()) {
+      return fail(Errc::kInvalidArgument,
+                  "write the names of fields like host,user.* or, to hide them, -host,-user.*");
+    }
+    TRY_ASSIGN(condition, query::Condition::equals(name));
+    (hides ? choice.hidden_ : choice.shown_).push_back(std::move(condition));
+    choice.only_ = choice.only_ || !hides;
+  }
+  return choice;
+}
+
+std::vector<FieldView> FieldChoice::chosen(const ReadRecord& record) const {
+  const auto is_in = [](const Names& names, std::string_view name) {
+    return std::ranges::any_of(names, [&](const auto& known) { return known.holds(name); });
+  };
+  std::vector<FieldView> fields;
+  std::ranges::copy_if(record.fields, std::back_inserter(fields), [&](const FieldView& field) {
+    return (!only_ || is_in(shown_, field.name)) && !is_in(hidden_, field.name);
+  });
+  return fields;
+}
+
+ContextLines::Piece ContextLines::on_match(const std::string& text) {
+  Piece piece{.text = {}, .after_a_break = std::exchange(left_out_, false)};
+  for (const std::string& earlier : before_) piece.text += earlier;
+  piece.text += text;
+  before_.clear();
+  bytes_ = 0;
+  after_left_ = size_.after;
+  return piece;
+}
+
+std::optional<ContextLines::Piece> ContextLines::on_other(std::string text) {
+  if (after_left_ > 0) {
+    --after_left_;
+    return Piece{.text = std::move(text)};
+  }
+  bytes_ += text.size();
+  before_.push_back(std::move(text));
+  while (before_.size() > size_.before || bytes_ > kBytesMax) {
+    bytes_ -= before_.front().size();
+    before_.pop_front();
+    left_out_ = true;
+  }
+  return std::nullopt;
+}
+
+Result<Highlighter> make_highlighter(const std::string& pattern) {
+  // A function object must be copyable.
+  const auto shared = std::make_shared<const re2::RE2>(pattern, RE2::Quiet);
+  if (!shared->ok()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a regular expression: {}", pattern, shared->error()));
+  }
+  return [shared](std::string_view text) {
+    std::string out;
+    const re2::StringPiece whole(text.data(), text.size());
+    std::size_t at = 0;
+    re2::StringPiece match;
+    while (at < text.size() && shared->Match(whole, at, text.size(), RE2::UNANCHORED, &match, 1)) {
+      const auto begin = static_cast<std::size_t>(match.data() - text.data());
+      if (match.empty()) {
+        // An empty match shows nothing; step over one byte.
+        out += text.substr(at, begin + 1 - at);
+        at = begin + 1;
+        continue;
+      }
+      out += text.substr(at, begin - at);
+      out += "\x1b[7m";
+      out += text.substr(begin, match.size());
+      out += "\x1b[27m";
+      at = begin + match.size();
+    }
+    return at < text.size() ? out + std::string(text.substr(at)) : out;
+  };
+}
 
 namespace {
 

@@ -1,5 +1,84 @@
 #pragma once
 
+// How records are shown: their format, the chosen fields, the records around a match, and colours.
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/query/condition.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// Which fields of a record are printed: all, some, or all but some.
+class FieldChoice {
+ public:
+  // All fields.
+  FieldChoice() = default;
+  // "host,user.*" chooses these, "-host,-user.*" all others. An empty text chooses none.
+  [[nodiscard]] static Result<FieldChoice> parse(std::string_view text);
+
+  [[nodiscard]] bool is_all() const { return !only_ && hidden_.empty(); }
+  [[nodiscard]] std::vector<FieldView> chosen(const ReadRecord& record) const;
+
+ private:
+  using Names = std::vector<query::Condition>;
+
+  // Only the names in shown_. Otherwise every name.
+  bool only_ = false;
+  Names shown_;
+  Names hidden_;
+};
+
+// The records around a match, as grep -A -B -C shows them.
+
+struct ContextSize {
+  static constexpr std::uint64_t kMax = 10'000;
+  std::uint64_t before = 0;
+  std::uint64_t after = 0;
+
+  [[nodiscard]] bool any() const { return before > 0 || after > 0; }
+};
+
+// Decides record by record what to print. Keeps the last `before` texts, but at most kBytesMax.
+class ContextLines {
+ public:
+  static constexpr std::size_t kBytesMax = std::size_t{64} << 20;
+
+  explicit ContextLines(ContextSize size) : size_(size) {}
+
+  struct Piece {
+    std::string text;
+    // Records were left out since the last piece.
+    bool after_a_break = false;
+  };
+  // Returns the match, after the records before it that were not printed yet.
+  [[nodiscard]] Piece on_match(const std::string& text);
+  // Returns a record that follows a match. Nothing if it is kept for the next match.
+  [[nodiscard]] std::optional<Piece> on_other(std::string text);
+  // True if the next records belong to the last match.
+  [[nodiscard]] bool continues() const { return after_left_ > 0; }
+
+ private:
+  const ContextSize size_;
+  std::deque<std::string> before_;
+  std::size_t bytes_ = 0;
+  std::uint64_t after_left_ = 0;
+  bool left_out_ = false;
+};
+
+// Shows matches of an RE2 pattern in reverse video. kInvalidArgument for an invalid pattern.
+using Highlighter = std::function<std::string(std::string_view text)>;
+[[nodiscard]] Result<Highlighter> make_highlighter(const std::string& pattern);
+
 // Prints a record in an output format. Pure functions.
 //
 //   short      Nov 23 10:00:00.123 stream warn message field=value
@@ -13,19 +92,6 @@
 //   logfmt     time=... level=... stream=... msg=... field=value
 //   template   kcat letters: %t stream %p shard %o offset %T append time (ms) %E event time (ms)
 //              %k key %s value %l level %h fields %n newline %% percent, \n \t \0
-
-#include <cstdint>
-#include <functional>
-#include <optional>
-#include <string>
-#include <string_view>
-
-#include "cli/field_choice.h"
-#include "net/client/client.h"
-#include "net/text/quantity_text.h"
-#include "raft/base/error.h"
-
-namespace lignum::cli {
 
 enum class OutputFormat : std::uint8_t {
   kShort,

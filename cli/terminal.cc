@@ -4,17 +4,21 @@
 #include <sys/poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstddef>
 #include <cstdio>
 #include <cstdlib>
+#include <iostream>
 #include <string>
 #include <string_view>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include "cli/exit_code.h"
 #include "net/text/utf8.h"
+#include "raft/base/error.h"
 
 namespace lignum::cli {
 
@@ -113,6 +117,36 @@ void Terminal::ask(std::string_view text) {
   flush();
   end_progress();
   write_status(text);
+}
+
+std::string Table::text() const {
+  std::vector<std::size_t> widths(rows_.front().size());
+  for (const auto& row : rows_) {
+    // The last cell of a row has nothing to its right and may be long.
+    for (std::size_t i = 0; i + 1 < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  std::string out;
+  for (const auto& row : rows_) {
+    for (std::size_t i = 0; i < row.size(); ++i) {
+      out += row[i];
+      if (i + 1 < row.size()) out.append(widths[i] - row[i].size() + 2, ' ');
+    }
+    out += '\n';
+  }
+  return out;
+}
+
+Result<void> confirm(Terminal& terminal, std::string_view what, std::string_view name) {
+  if (::isatty(STDIN_FILENO) == 0) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("{}: nothing was done; add --yes, because standard input is not a terminal",
+                    what));
+  }
+  terminal.ask(fmt::format("{}. Type the name to continue: ", what));
+  std::string answer;
+  if (std::getline(std::cin, answer) && answer == name) return {};
+  return fail(Errc::kInvalidArgument, "that is not the name; nothing was done");
 }
 
 }  // namespace lignum::cli

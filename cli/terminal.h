@@ -1,17 +1,35 @@
 #pragma once
 
+// What logctl shows and asks: standard output and error, tables, and confirmations.
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// Output format of all verbs that do not print records.
+
+enum class ListFormat : std::uint8_t { kTable, kJson };
+
+// The value of -o.
+[[nodiscard]] inline Result<ListFormat> parse_list_format(std::string_view name) {
+  if (name == "table") return ListFormat::kTable;
+  if (name == "json") return ListFormat::kJson;
+  return fail(Errc::kInvalidArgument,
+              "-o takes table or json here, not '" + std::string(name) + "'");
+}
+
 // The output of logctl: data to stdout, messages to stderr.
 //
 // Owned by main and passed by reference. Data is buffered and written in large pieces. If it cannot
 // be written, the program ends with kLocal and a message. If the reader has closed the pipe
 // (EPIPE), the program ends with kOk and no message, unless require_reader() was called.
-
-#include <functional>
-#include <string>
-#include <string_view>
-#include <utility>
-
-namespace lignum::cli {
 
 enum class ColorChoice : unsigned char { kAuto, kAlways, kNever };
 
@@ -64,5 +82,23 @@ class Terminal {
   std::function<void()> last_act_;
   std::string buffer_;
 };
+
+// A text table. Each column is as wide as its widest cell.
+
+class Table {
+ public:
+  explicit Table(std::vector<std::string> header) { rows_.push_back(std::move(header)); }
+  // May be shorter than the header.
+  void add(std::vector<std::string> row) { rows_.push_back(std::move(row)); }
+  [[nodiscard]] std::string text() const;
+
+ private:
+  std::vector<std::vector<std::string>> rows_;
+};
+
+// Prints `what` will be done and asks the user to type the name of the stream or user that it
+// is about. kInvalidArgument if the answer differs, or if standard input is not a terminal.
+[[nodiscard]] Result<void> confirm(Terminal& terminal, std::string_view what,
+                                   std::string_view name);
 
 }  // namespace lignum::cli

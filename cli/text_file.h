@@ -1,6 +1,6 @@
 #pragma once
 
-// Reads and replaces small text files: the configuration and cursors.
+// The small files that logctl keeps, such as contexts and cursors.
 
 #include <cstddef>
 #include <cstdint>
@@ -30,5 +30,12 @@ enum class FileReaders : std::uint8_t { kAll, kOwner };
 
 // True if the file exists and other users may read it.
 [[nodiscard]] bool is_readable_by_others(const std::string& path);
+
+// Empty if there is no file. kCorrupt if it contains anything but a cursor and a newline; the
+// message names the file and the place, and says what to do. kIo if it cannot be read.
+[[nodiscard]] Result<std::optional<std::string>> load_cursor(const std::string& path);
+// kIo if store_cursor() would fail. Does not change the file.
+[[nodiscard]] Result<void> check_cursor_writable(const std::string& path);
+[[nodiscard]] Result<void> store_cursor(const std::string& path, std::string_view cursor);
 
 }  // namespace lignum::cli

@@ -17,17 +17,13 @@
 #include <utility>
 #include <vector>
 
-#include "cli/change_error.h"
-#include "cli/confirm.h"
+#include "cli/admin_arguments.h"
 #include "cli/exit_code.h"
-#include "cli/list_format.h"
 #include "cli/options.h"
-#include "cli/table.h"
 #include "cli/terminal.h"
-#include "cli/user_arguments.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "net/text/nearest_word.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"

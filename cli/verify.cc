@@ -17,14 +17,13 @@
 #include <vector>
 
 #include "cli/exit_code.h"
-#include "cli/list_format.h"
 #include "cli/terminal.h"
 #include "net/text/quantity_text.h"
 #include "net/text/utf8.h"
 #include "raft/base/error.h"
 #include "storage/format/data_layout.h"
 #include "storage/format/file.h"
-#include "storage/node/leveldb_check.h"
+#include "storage/node/leveldb_state_store.h"
 #include "storage/node/posix_file.h"
 #include "storage/scrub/scrub.h"
 #include "storage/scrub/scrub_report.h"

@@ -5,7 +5,6 @@
 #include <string>
 
 #include "cli/exit_code.h"
-#include "cli/list_format.h"
 #include "cli/terminal.h"
 #include "raft/base/error.h"
 

@@ -1,29 +1,26 @@
 
 lignum_library(lignum_sim
-  SOURCES sim/paged_bytes.cc sim/sim_disk.cc sim/sim_handles.cc sim/sim_inode.cc sim/sim_tree.cc
+  SOURCES sim/sim_disk.cc sim/sim_handles.cc sim/sim_inode.cc sim/sim_tree.cc
           sim/sim_world.cc
   PUBLIC lignum_vocabulary lignum_formats)
 
 # Every order of events of a small cluster of cores.
 lignum_library(lignum_explore
-  SOURCES explore/cluster_state.cc explore/explore_command.cc explore/small_scope.cc
+  SOURCES explore/cluster_state.cc explore/small_scope.cc
   PUBLIC lignum_raft PRIVATE PkgConfig::XXHASH fmt::fmt)
 
 # The judge of what a run saw: pure, and apart from what it judges.
 lignum_library(lignum_check
-  SOURCES check/agreement_check.cc check/check_command.cc check/describe.cc check/final_log.cc check/history.cc
+  SOURCES check/final_log.cc check/history.cc
           check/history_text.cc check/history_words.cc check/log_check.cc
-          check/order_sweep.cc check/reader_check.cc check/trim_check.cc check/violation.cc
+          check/order_sweep.cc check/reader_check.cc check/violation.cc
   PUBLIC lignum_vocabulary)
 
 # Whole clusters in virtual time.
 lignum_library(lignum_simulator
-  SOURCES sim/astray_clocks.cc sim/audit.cc sim/broken_batch.cc sim/churn.cc sim/committed_log.cc sim/damage.cc sim/dated_stream.cc
-          sim/event_queue.cc sim/faults.cc sim/growth.cc sim/losses.cc sim/node_files.cc sim/partitions.cc sim/promise_checks.cc
-          sim/promotions.cc sim/quorum_loss.cc sim/rare_paths.cc sim/reason.cc sim/record_book.cc
-          sim/record_value.cc sim/replica_log.cc sim/rollback.cc sim/shortages.cc
+  SOURCES sim/astray_clocks.cc sim/audit.cc sim/broken_batch.cc sim/churn.cc sim/damage.cc sim/dated_stream.cc sim/faults.cc sim/growth.cc sim/node_files.cc sim/partitions.cc sim/promise_checks.cc sim/quorum_loss.cc sim/rare_paths.cc sim/record_book.cc sim/replica_log.cc sim/rollback.cc sim/shortages.cc
           sim/run.cc sim/run_plan.cc sim/safety_checks.cc sim/shrink.cc sim/sim_client.cc sim/sim_network.cc
-          sim/sim_node.cc sim/sim_pools.cc sim/sim_ports.cc sim/sim_server.cc sim/state_checks.cc sim/tail_witness.cc sim/tenant.cc sim/trace.cc
+          sim/sim_node.cc sim/sim_ports.cc sim/sim_server.cc sim/state_checks.cc sim/tail_witness.cc sim/tenant.cc
           sim/user.cc sim/user_trims.cc sim/workload.cc sim/world.cc
   APART
     sim/backups.cc
@@ -39,10 +36,9 @@ lignum_library(lignum_processes
 
 # Clusters of real processes.
 lignum_library(lignum_live
-  SOURCES live/catalogue_faults.cc live/damage.cc live/disk.cc live/evidence.cc live/fault.cc live/fault_plan.cc
-          live/injector.cc live/judge.cc live/live_run.cc live/network.cc
-          live/observer.cc live/pipe.cc live/reader.cc live/recorder.cc live/room.cc live/site.cc live/tool.cc
-          live/workload.cc live/writer.cc
+  SOURCES live/catalogue_faults.cc live/damage.cc live/fault.cc live/fault_plan.cc
+          live/injector.cc live/live_run.cc live/devices.cc live/pipe.cc live/reader.cc live/recorder.cc live/room.cc live/site.cc
+          live/workload.cc
   APART live/live_command.cc
   PUBLIC lignum_processes lignum_check lignum_client lignum_routing
   PRIVATE lignum_live_report lignum_simulator lignum_text CLI11::CLI11 fmt::fmt)
@@ -55,13 +51,12 @@ set_target_properties(lignum_faults PROPERTIES
 
 # Runs in processes of their own, one or many, and what is told of them.
 lignum_library(lignum_runs
-  SOURCES mutant_hunt.cc report_line.cc run_process.cc seed_farm.cc seed_report.cc single_run.cc
+  SOURCES seed_farm.cc seed_report.cc single_run.cc
   PUBLIC lignum_simulator)
 
 # The page about a run against a real cluster.
 lignum_library(lignum_live_report
-  SOURCES live/report.cc live/report_canvas.cc live/report_drawing.cc live/report_lanes.cc
-          live/report_load.cc live/report_text.cc
+  SOURCES live/report.cc live/report_canvas.cc live/report_drawing.cc
   PUBLIC lignum_vocabulary PRIVATE fmt::fmt)
 
 add_executable(jepsen main.cc sim_command.cc)

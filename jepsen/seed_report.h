@@ -14,6 +14,15 @@
 
 namespace lignum::jepsen {
 
+// The line has no line feed, even if `what` has one.
+[[nodiscard]] std::string report_line(const RunReport& report);
+// Parses a line of report_line() (CHECKed).
+[[nodiscard]] RunReport parse_report(const std::string& line);
+
+// Returns a copy of the text that is never freed, because reports refer to the names of faults. Use
+// it only for the few names that exist.
+[[nodiscard]] std::string_view lasting_name(const std::string& name);
+
 // A failed run.
 struct FailedSeed {
   std::uint64_t seed = 0;

@@ -21,11 +21,9 @@
 
 #include <fmt/format.h>
 #include "cli/word_hints.h"
-#include "jepsen/check/check_command.h"
-#include "jepsen/explore/explore_command.h"
+#include "jepsen/check/log_check.h"
 #include "jepsen/explore/small_scope.h"
 #include "jepsen/live/live_command.h"
-#include "jepsen/mutant_hunt.h"
 #include "jepsen/seed_farm.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/sim/run_plan.h"

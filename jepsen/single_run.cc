@@ -1,16 +1,29 @@
 #include "jepsen/single_run.h"
 
+#include <fmt/format.h>
+#include <linux/prctl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+#include <cstddef>
 #include <cstdio>
+#include <cstdlib>
 #include <istream>
 #include <memory>
+#include <optional>
 #include <sstream>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
-#include <fmt/format.h>
-#include "jepsen/report_line.h"
-#include "jepsen/run_process.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/sim/faults.h"
 #include "jepsen/sim/run.h"
@@ -19,8 +32,103 @@
 #include "jepsen/sim/world.h"
 #include "net/wire/moment.h"
 #include "raft/base/check.h"
+#include "raft/base/function_ref.h"
 
 namespace lignum::jepsen {
+
+namespace {
+
+constexpr std::string_view kLastWords = "last words: ";
+
+// Of this process, where it is a child.
+int pipe_to_parent = -1;
+
+void send_last_words(std::string_view text) {
+  send_line(pipe_to_parent, std::string(kLastWords) + std::string(text));
+}
+
+}  // namespace
+
+void send_line(int pipe, std::string_view line) {
+  std::string text(line);
+  while (text.ends_with('\n')) text.pop_back();
+  std::ranges::replace(text, '\n', ' ');
+  text += '\n';
+  for (std::string_view left = text; !left.empty();) {
+    const auto written = ::write(pipe, left.data(), left.size());
+    if (written <= 0) ::_exit(1);
+    left.remove_prefix(static_cast<std::size_t>(written));
+  }
+}
+
+RunProcess::RunProcess(FunctionRef<void(int pipe)> work) {
+  std::array<int, 2> ends{};
+  CHECK(::pipe(ends.data()) == 0);
+  // Or both processes write what waits there.
+  std::fflush(nullptr);
+  id_ = ::fork();
+  CHECK(id_ >= 0);
+  if (id_ == 0) {
+    ::close(ends[0]);
+    CHECK(::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0);
+    // A terminal asks all of them to stop; it is the parent that decides.
+    ::signal(SIGINT, SIG_IGN);
+    ::signal(SIGTERM, SIG_IGN);
+    pipe_to_parent = ends[1];
+    set_last_words_writer(&send_last_words);
+    work(ends[1]);
+    // Coverage and the search for leaks have their say at this end of a process only.
+    std::exit(0);  // NOLINT(concurrency-mt-unsafe): one thread
+  }
+  ::close(ends[1]);
+  pipe_ = ends[0];
+}
+
+std::optional<std::vector<std::string>> RunProcess::read() {
+  std::array<char, 4096> bytes{};
+  const auto count = ::read(pipe_, bytes.data(), bytes.size());
+  if (count <= 0) return std::nullopt;
+  unread_.append(bytes.data(), static_cast<std::size_t>(count));
+  std::vector<std::string> lines;
+  for (std::size_t end = unread_.find('\n'); end != std::string::npos; end = unread_.find('\n')) {
+    std::string line = unread_.substr(0, end);
+    unread_.erase(0, end + 1);
+    if (line.starts_with(kLastWords)) {
+      last_words_ = line.substr(kLastWords.size());
+    } else {
+      lines.push_back(std::move(line));
+    }
+  }
+  return lines;
+}
+
+void RunProcess::stop() const { ::kill(id_, SIGKILL); }
+
+std::string RunProcess::wait() {
+  ::close(std::exchange(pipe_, -1));
+  int status = 0;
+  CHECK(::waitpid(id_, &status, 0) == id_);
+  if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return {};
+  if (!last_words_.empty()) return last_words_;
+  if (!WIFSIGNALED(status)) return fmt::format("exit code {}", WEXITSTATUS(status));
+  const char* const name = ::sigdescr_np(WTERMSIG(status));
+  return fmt::format("signal {} ({})", WTERMSIG(status), name == nullptr ? "?" : name);
+}
+
+RunReport run_apart(const RunPlan& plan, std::FILE* story) {
+  RunProcess process([&](int pipe) { send_line(pipe, report_line(run_plan(plan, story))); });
+  std::string line;
+  while (const auto lines = process.read()) {
+    if (!lines->empty()) line = lines->back();
+  }
+  const std::string death = process.wait();
+  if (death.empty()) return parse_report(line);
+  RunReport report;
+  report.seed = plan.seed;
+  report.verdict = Verdict::kCrash;
+  report.what = death;
+  return report;
+}
 
 namespace {
 
@@ -28,7 +136,7 @@ struct CloseFile {
   void operator()(std::FILE* file) const { std::fclose(file); }
 };
 
-// A line of a story (trace.h): "   12.345678   2 fault    power cut".
+// A line of a story (world.h): "   12.345678   2 fault    power cut".
 void take_strike(const std::string& line, RunReport& report) {
   std::istringstream in(line);
   double seconds = 0;

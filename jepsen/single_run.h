@@ -1,10 +1,57 @@
 #pragma once
 
-// Runs one simulated run and prints it.
+// Runs one seed in a process of its own, and shrinks it if it fails.
 
+#include <sys/types.h>
+
+#include <cstdio>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
+#include "raft/base/function_ref.h"
 
 namespace lignum::jepsen {
+
+// A forked child process that sends lines to this one through a pipe.
+//
+// Used by one thread. The owner must call wait() before it destroys this object. The message of a
+// failed CHECK also comes through the pipe, not on stderr. The child ends when its parent does.
+class RunProcess {
+ public:
+  // Starts the child, which runs `work` and then exits normally.
+  explicit RunProcess(FunctionRef<void(int pipe)> work);
+
+  // Descriptor to poll: readable if read() would not block.
+  [[nodiscard]] int pipe() const { return pipe_; }
+  // Waits for output and returns the complete lines without their line feeds. Returns nothing after
+  // the last line.
+  [[nodiscard]] std::optional<std::vector<std::string>> read();
+  void stop() const;
+  // Waits until the child has ended. Returns why it failed: the message of a CHECK, or the signal
+  // or exit code. Empty if it ended normally.
+  [[nodiscard]] std::string wait();
+  // True after the message of a failed CHECK has arrived.
+  [[nodiscard]] bool left_last_words() const { return !last_words_.empty(); }
+
+ private:
+  pid_t id_ = 0;
+  int pipe_ = -1;
+  std::string unread_;
+  std::string last_words_;
+};
+
+// Called in the child: sends a line to the parent. Ends the child if nobody reads any more.
+void send_line(int pipe, std::string_view line);
+
+// Runs run_plan() in a separate process. If that process dies, the report has only seed, verdict
+// and reason.
+[[nodiscard]] RunReport run_apart(const RunPlan& plan, std::FILE* story);
+
+// Runs one simulated run and prints it.
 
 struct SingleRunOptions {
   // Print every event to stdout as it happens. With `shrink`, only those of the smallest failing

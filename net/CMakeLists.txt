@@ -33,7 +33,6 @@ lignum_library(lignum_tls
   SOURCES
     tls/cluster_keys.cc
     tls/login.cc
-    tls/tls_client.cc
     tls/tls_engine.cc
     tls/tls_session.cc
   PUBLIC lignum_vocabulary
@@ -43,7 +42,6 @@ lignum_library(lignum_wire
   SOURCES
     wire/door.cc
     wire/message.cc
-    wire/reply_box.cc
     wire/rpc_session.cc
     wire/server_session.cc
     wire/succession.cc
@@ -54,14 +52,11 @@ lignum_library(lignum_wire
 lignum_library(lignum_query
   SOURCES
     query/condition.cc
-    query/counting.cc
-    query/number.cc
     query/parser.cc
     query/query.cc
     query/scanner.cc
   APART
     query/matching.cc
-    query/written_pair.cc
   PUBLIC lignum_vocabulary
   PRIVATE lignum_formats lignum_records Boost::json fmt::fmt PkgConfig::RE2)
 
@@ -78,9 +73,7 @@ lignum_library(lignum_peer
 lignum_library(lignum_rpc
   SOURCES
     rpc/connection.cc
-    rpc/connection_census.cc
     rpc/lanes.cc
-    rpc/listener_lane.cc
     rpc/rpc_server.cc
     tls/tls_server.cc
   APART
@@ -91,28 +84,21 @@ lignum_library(lignum_rpc
 # The client library (net/client/client.h); installed as lignum::client.
 lignum_library(lignum_client
   SOURCES
-    client/backoff.cc
     client/call.cc
     client/client.cc
     client/client_access.cc
     client/client_convert.cc
     client/client_core.cc
-    client/client_nodes.cc
     client/client_shell.cc
     client/client_socket.cc
-    client/client_streams.cc
     client/client_tail.cc
-    client/client_users.cc
+    client/client_admin.cc
     client/connection_core.cc
-    client/endpoint_text.cc
-    client/login_line.cc
     client/producer.cc
     client/producer_batch.cc
     client/producer_shard.cc
-    client/producer_stamp.cc
     client/routing_cache.cc
     client/tail_cursor.cc
-    client/tail_last.cc
     client/tail_merge.cc
     client/tail_reader.cc
     client/tail_shard.cc
@@ -121,8 +107,7 @@ lignum_library(lignum_client
     logger/log_text.cc
     logger/logger.cc
     logger/packed_record.cc
-    logger/stderr_output.cc
-    logger/stream_output.cc
+    logger/outputs.cc
   PUBLIC lignum_vocabulary
   PRIVATE lignum_wire lignum_formats lignum_routing Boost::headers fmt::fmt Threads::Threads)
 add_library(lignum::client ALIAS lignum_client)
@@ -130,12 +115,10 @@ add_library(lignum::client ALIAS lignum_client)
 # What records of other programs mean: their levels, times and messages.
 lignum_library(lignum_records
   SOURCES
-    records/colors.cc
     records/container_line.cc
     records/json_members.cc
     records/level_words.cc
   APART
-    records/line_level.cc
     records/member_roles.cc
     records/outside_record.cc
     records/text_line.cc
@@ -149,7 +132,6 @@ lignum_schema_library(lignum_schema backup commands)
 lignum_library(lignum_routing
   SOURCES
     routing/hash_ring.cc
-    routing/partitioner.cc
     routing/routing_table.cc
   PUBLIC lignum_vocabulary
   PRIVATE lignum_formats PkgConfig::XXHASH)
@@ -169,7 +151,6 @@ lignum_library(lignum_intake
     intake/item_reader.cc
     intake/record_input.cc
     intake/record_intake.cc
-    intake/record_parts.cc
   APART
     intake/record_json.cc
   PUBLIC lignum_client lignum_records Boost::json
@@ -183,19 +164,14 @@ lignum_library(lignum_reading
     reading/record_tally.cc
     reading/reverse_tail.cc
     reading/search_hint.cc
-    reading/shard_name.cc
     reading/stream_choice.cc
-    reading/stream_json.cc
-    reading/time_range.cc
   PUBLIC lignum_client lignum_text Boost::json
   PRIVATE lignum_query lignum_records fmt::fmt)
 
 # The state of all nodes, taken together.
 lignum_library(lignum_cluster_view
   SOURCES
-    cluster/cluster_json.cc
     cluster/cluster_view.cc
-    cluster/member_client.cc
   PUBLIC lignum_client Boost::json
   PRIVATE lignum_text fmt::fmt)
 
@@ -209,7 +185,6 @@ lignum_library(lignum_backup
     backup/bundle.cc
     backup/cluster_reader.cc
     backup/group_copy.cc
-    backup/shard_walk.cc
   PUBLIC lignum_vocabulary lignum_schema lignum_wire_schema lignum_formats
   PRIVATE fmt::fmt OpenSSL::Crypto)
 

@@ -1,5 +1,5 @@
 # The vocabulary that every floor stands on, and the pure consensus core.
-lignum_library(lignum_vocabulary SOURCES base/check.cc base/error.cc base/last_words.cc base/mutant.cc)
+lignum_library(lignum_vocabulary SOURCES base/check.cc base/error.cc base/mutant.cc)
 
 lignum_library(lignum_raft
   SOURCES
@@ -7,12 +7,10 @@ lignum_library(lignum_raft
     core.cc
     describe.cc
     election.cc
-    inflights.cc
     invariants.cc
     log_acceptance.cc
     log_view.cc
     membership.cc
-    membership_codec.cc
     messages.cc
     options.cc
     progress.cc

@@ -15,7 +15,7 @@ using Ticks = std::uint32_t;
 inline constexpr Ticks kTicksMax = Ticks{1} << 20;
 
 // Counted for each entry beside its payload, wherever bytes are limited. Not less than the entry's
-// header takes on disk (server/limits.cc compares).
+// header takes on disk (server/service/call.cc compares).
 inline constexpr std::size_t kEntryOverheadBytes = 168;
 
 struct Options {

@@ -16,7 +16,6 @@
 #include "raft/core.h"
 #include "raft/core_state.h"
 #include "raft/entry.h"
-#include "raft/inflights.h"
 #include "raft/membership.h"
 #include "raft/messages.h"
 #include "raft/progress.h"

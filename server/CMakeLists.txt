@@ -6,13 +6,10 @@ lignum_library(lignum_state
     access/access_table.cc
     access/rate_limits.cc
     meta/cluster_map.cc
-    meta/cluster_token.cc
     meta/meta_records.cc
     meta/meta_state.cc
     meta/placement.cc
-    meta/replica_placement.cc
     meta/stream_limits.cc
-    meta/stream_name.cc
     meta/stream_settings.cc
     meta/user_book.cc
     shard/admission.cc
@@ -20,40 +17,29 @@ lignum_library(lignum_state
     shard/producer_table.cc
     shard/retention.cc
     shard/shard_records.cc
-    shard/shard_size.cc
     shard/shard_state.cc
   PUBLIC lignum_vocabulary lignum_raft lignum_formats lignum_routing lignum_schema lignum_tls fmt::fmt)
 
 lignum_library(lignum_group
   SOURCES
-    base/epoch_waiters.cc
     base/halted.cc
-    base/read_waiters.cc
     base/waiters.cc
-    group/age_keeper.cc
     group/data_directory.cc
     group/data_group.cc
     group/data_group_shards.cc
-    group/data_group_space.cc
     group/group.cc
     group/group_files.cc
     group/group_host.cc
     group/group_reader.cc
     group/group_seat.cc
-    group/leader_spread.cc
-    group/local_replicas.cc
     group/member_keeper.cc
     group/meta_group.cc
-    group/meta_group_nodes.cc
-    group/meta_group_producers.cc
-    group/meta_group_users.cc
+    group/meta_group_commands.cc
     group/offline_node.cc
     group/open_work.cc
     group/placer.cc
     group/retainer.cc
-    group/retention_news.cc
     group/seat_keeper.cc
-    group/segment_store.cc
     group/shard_reader.cc
     group/size_keeper.cc
     group/stream_sizes.cc
@@ -63,12 +49,10 @@ lignum_library(lignum_group
     repair/repair_image_fetch.cc
     repair/repair_images.cc
     repair/survivor_facts.cc
-    replica/append_clock.cc
     replica/catch_up.cc
-    replica/confirmed_clock.cc
+    replica/clocks.cc
     replica/disk_watch.cc
     replica/log_writer.cc
-    replica/recent_entries.cc
     replica/replica.cc
     replica/replica_apply.cc
     replica/replica_boot.cc
@@ -79,10 +63,9 @@ lignum_library(lignum_group
     replica/replica_trouble.cc
     replica/upkeep.cc
     snapshot/checkpoints.cc
-    snapshot/configured_state.cc
+    base/state_machine.cc
     snapshot/snapshot_receiver.cc
     snapshot/snapshot_sender.cc
-    snapshot/transfer_pace.cc
     router.cc
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema fmt::fmt)
 
@@ -93,46 +76,33 @@ lignum_library(lignum_service
     service/call.cc
     service/cluster.cc
     service/dispatch.cc
-    service/lookup.cc
     service/node.cc
-    service/query_filter.cc
     service/rates.cc
     service/read.cc
-    service/read_group.cc
-    service/record_counter.cc
     service/rights.cc
-    service/routing.cc
     service/streams.cc
     service/users.cc
-    limits.cc
   PUBLIC lignum_group lignum_wire_schema
   PRIVATE lignum_query)
 
 # Requests and replies of other log systems, for the HTTP interface.
 lignum_library(lignum_http_formats
   SOURCES
-    http/formats/encoded_text.cc
     http/formats/json_body.cc
     http/formats/logql_scanner.cc
-    http/formats/logql_units.cc
-    http/formats/loki_fields.cc
     http/formats/loki_labels.cc
     http/formats/otlp_logs.cc
     http/formats/otlp_records.cc
     http/formats/sent_record.cc
-    http/formats/wire_reader.cc
+    http/formats/encodings.cc
   APART
     http/formats/logql.cc
-    http/formats/logql_condition.cc
     http/formats/logql_filter.cc
     http/formats/logql_lines.cc
     http/formats/logql_parsers.cc
     http/formats/logql_stages.cc
-    http/formats/logql_stream.cc
     http/formats/loki_push.cc
     http/formats/loki_replies.cc
-    http/formats/otlp_json.cc
-    http/formats/otlp_protobuf.cc
     http/formats/otlp_value.cc
   PUBLIC lignum_client lignum_formats Boost::json
   PRIVATE lignum_query lignum_records lignum_state protobuf::libprotobuf-lite fmt::fmt
@@ -141,60 +111,39 @@ lignum_library(lignum_http_formats
 # Links between nodes, and how a node joins.
 lignum_library(lignum_peers
   SOURCES
-    peer/address_book.cc peer/address_file.cc
+    peer/address_book.cc
     peer/clock_watch.cc
     peer/cluster_links.cc
     peer/join.cc
-    peer/peer_hello.cc
     peer/peer_inlet.cc
     peer/peer_link.cc
     peer/peer_outlet.cc
-    peer/peer_queue.cc
-    peer/peers.cc
-    peer/start_number.cc
   PUBLIC lignum_group lignum_peer lignum_rpc lignum_files lignum_wire_schema Boost::headers
   PRIVATE lignum_client lignum_reading lignum_text fmt::fmt)
 
 # Streams over HTTP: a client of the cluster within the node.
 lignum_library(lignum_http
   SOURCES
-    http/append_content.cc
-    http/append_once.cc
     http/append_records.cc
     http/append_run.cc
-    http/append_sent.cc
-    http/cluster_state.cc
-    http/count_records.cc
     http/exchange.cc
     http/gate.cc
-    http/health.cc
     http/http_service.cc
-    http/inner_clients.cc
-    http/json_items.cc
-    http/known_streams.cc
-    http/loki_lines.cc
     http/loki_range.cc
-    http/loki_series.cc
-    http/level_chart.cc
     http/read_records.cc
-    http/recent_lines.cc
-    http/record_sender.cc
-    http/record_wish.cc
+    http/backend.cc
     http/push.cc
     http/request.cc
     http/routes.cc
-    http/strangers.cc
     http/streams.cc
     http/user_client.cc
     http/workers.cc
-    http/writer_name.cc
   APART
     http/http_door.cc
     http/tls_relay.cc
     http/loki_index.cc
     http/loki_query.cc
     http/loki_tail.cc
-    http/loki_values.cc
     http/metrics.cc
     http/page.cc
     http/web_socket.cc
@@ -219,22 +168,19 @@ lignum_library(lignum_options
 
 lignum_library(lignum_edges
   SOURCES
-    access_log.cc
+    process/access_log.cc
     command_line.cc
     config_file.cc
-    lane_ports.cc
+    process/lane_ports.cc
     logging.cc
-    sd_notify.cc
-    signals.cc
     stderr_sink.cc
-    work_pool.cc
+    process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads spdlog::spdlog
   PRIVATE CLI11::CLI11)
 
 # The data directory of a new cluster from a backup.
 lignum_library(lignum_restore
   SOURCES
-    backup/group_writer.cc
     backup/restore.cc
   PUBLIC lignum_backup lignum_group)
 
@@ -242,23 +188,14 @@ lignum_library(lignum_restore
 lignum_library(lignum_app
   SOURCES
     app.cc
-    app_identity.cc
     backup/backup_schedule.cc
     backup/restore_command.cc
-    certificate_keeper.cc
-    exit_code.cc
-    memory_plan.cc
-    new_address.cc
-    node_keys.cc
-    node_settings.cc
-    node_storage.cc
-    port_file.cc
-    process_facts.cc
-    ready_line.cc
+    process/credentials.cc
+    start_steps.cc
+    process/supervisor.cc
     recover_command.cc
-    resources.cc
+    process/resources.cc
     service_handler.cc
-    token_file.cc
   PUBLIC lignum_edges lignum_service
   PRIVATE lignum_backup_edges lignum_http lignum_peers lignum_restore lignum_rpc lignum_text)
 

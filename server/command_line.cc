@@ -12,7 +12,7 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/wire/protocol_version.h"
+#include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "server/options.h"
 #include "storage/node/identity_file.h"

@@ -17,19 +17,17 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/last_words.h"
 #include "server/app.h"
-#include "server/app_identity.h"
 #include "server/backup/restore_command.h"
 #include "server/command_line.h"
 #include "server/config_file.h"
-#include "server/exit_code.h"
-#include "server/lane_ports.h"
-#include "server/node_storage.h"
 #include "server/options.h"
+#include "server/process/lane_ports.h"
+#include "server/process/supervisor.h"
 #include "server/recover_command.h"
-#include "server/signals.h"
+#include "server/start_steps.h"
 #include "server/stderr_sink.h"
 
 namespace {

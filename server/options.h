@@ -77,7 +77,7 @@ struct Options {
 
   std::uint32_t connections_max = 4096;
   // Memory limit of the whole process. Empty: depends on the machine or its container
-  // (memory_plan.h).
+  // (resources.h).
   std::optional<std::uint64_t> memory_max;
 };
 

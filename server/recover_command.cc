@@ -17,8 +17,8 @@
 #include "server/base/ports.h"
 #include "server/command_line.h"
 #include "server/group/offline_node.h"
-#include "server/node_storage.h"
 #include "server/repair/survivor_facts.h"
+#include "server/start_steps.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {

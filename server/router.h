@@ -16,7 +16,6 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/ports.h"
-#include "server/group/append_counters.h"
 #include "server/group/requests.h"
 
 namespace lignum::server {
@@ -58,7 +57,7 @@ class Router {
   [[nodiscard]] ProducerId producers_end() const { return ProducerId(producers_end_.load()); }
   void set_producers_end(ProducerId end) { producers_end_.store(end.value()); }
 
-  // The cluster's token (server/meta/cluster_token.h), as this node has it; empty while it has
+  // The cluster's token (server/meta/cluster_map.h), as this node has it; empty while it has
   // none. From any thread.
   [[nodiscard]] std::string cluster_token() const EXCLUDES(mutex_);
   // The first one stays: that of the node's own file, if there is one. Group 0 may have an older

@@ -6,10 +6,10 @@
 #include <string_view>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/request_handler.h"
+#include "net/wire/rpc_session.h"
 #include "raft/base/payload.h"
-#include "server/access_log.h"
-#include "server/latencies.h"
+#include "server/process/access_log.h"
+#include "server/process/latencies.h"
 #include "server/service/dispatch.h"
 
 namespace lignum::server {

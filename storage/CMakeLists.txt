@@ -3,13 +3,11 @@
 # system.
 lignum_library(lignum_formats
   SOURCES
-    format/chain.cc
+    format/checksums.cc
     format/compression.cc
-    format/crc32c.cc
     format/disk_reserve.cc
     format/file.cc
     format/level.cc
-    format/readable_blocks.cc
     format/record_batch.cc
     format/record_batch_builder.cc
     format/record_batch_reader.cc
@@ -24,7 +22,6 @@ lignum_library(lignum_files
     node/hard_state_block.cc
     node/hard_state_file.cc
     node/image_transfer.cc
-    node/leveldb_check.cc
     node/leveldb_state_store.cc
     node/posix_file.cc
     node/replica_list.cc
@@ -48,7 +45,6 @@ lignum_library(lignum_log
     log/log_survey.cc
     log/log_truncation.cc
     log/segment.cc
-    log/segment_header.cc
     log/segment_preparation.cc
     log/segment_writer.cc
     log/segmented_log.cc
@@ -65,10 +61,7 @@ lignum_library(lignum_log
 lignum_library(lignum_scrub
   SOURCES
     scrub/scrub.cc
-    scrub/scrub_file.cc
-    scrub/scrub_frames.cc
     scrub/scrub_group.cc
-    scrub/scrub_node_files.cc
     scrub/scrub_report.cc
   APART
     scrub/scrub_segment.cc

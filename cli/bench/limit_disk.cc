@@ -23,7 +23,6 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 
 namespace lignum::cli {

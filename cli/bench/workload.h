@@ -1,7 +1,8 @@
 #pragma once
 
-// The workload of a benchmark and its results, for a node and for the limit.
+// What all benchmarks share: the load, the values of its records, and the results.
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -9,10 +10,48 @@
 #include <string>
 #include <vector>
 
-#include "cli/bench/histogram.h"
+#include "raft/base/payload.h"
 #include "storage/format/compression.h"
 
 namespace lignum::cli {
+
+// A log-linear histogram of non-negative integers, such as latencies in nanoseconds.
+//
+// Every power of two is divided into 64 equal parts, so a value is exact to 1.6 %. Values below 128
+// and the largest value are exact. Needs about 20 KiB and allocates nothing for a value. Not
+// thread-safe: each thread needs its own, which merge() combines.
+
+class Histogram {
+ public:
+  // Adds `value` `count` times. Negative values count as 0, and values above kValueMax as
+  // kValueMax.
+  void record(std::int64_t value, std::uint64_t count = 1);
+  void merge(const Histogram& other);
+
+  [[nodiscard]] std::uint64_t count() const { return count_; }
+  [[nodiscard]] std::int64_t max() const { return max_; }
+  // Returns the smallest value such that `fraction` (0..1) of all values are not larger. Rounded up
+  // to the end of its part, but not above max(). 0 if there are no values.
+  [[nodiscard]] std::int64_t quantile(double fraction) const;
+
+  // About 73 minutes in nanoseconds.
+  static constexpr unsigned kBitsMax = 42;
+  static constexpr std::int64_t kValueMax = (std::int64_t{1} << kBitsMax) - 1;
+
+ private:
+  static constexpr unsigned kPartBits = 6;
+  // Two linear ranges of 64 (exact values), then 64 parts for each further power of two.
+  static constexpr std::size_t kParts = (kBitsMax - kPartBits + 1) << kPartBits;
+
+  static std::size_t part_of(std::uint64_t value);
+  static std::int64_t end_of(std::size_t part);
+
+  std::array<std::uint64_t, kParts> parts_{};
+  std::uint64_t count_ = 0;
+  std::int64_t max_ = 0;
+};
+
+// The workload of a benchmark and its results, for a node and for the limit.
 
 using BenchClock = std::chrono::steady_clock;
 
@@ -76,5 +115,82 @@ struct Medians {
 // Returns the median; 0 if there are no values.
 [[nodiscard]] double median_of(std::vector<double> values);
 [[nodiscard]] Medians medians_of(const std::vector<RunResult>& runs);
+
+// A buffer with the value of one record. Not thread-safe.
+class BenchValue {
+ public:
+  static constexpr std::size_t kBytesMin = 8;
+
+  // `bytes` must be at least kBytesMin (CHECKed).
+  explicit BenchValue(std::size_t bytes);
+  // Returns a value with `number`. Valid until the next call.
+  [[nodiscard]] Bytes with(std::uint64_t number);
+  // Returns the number in a value; empty if the value is too short.
+  [[nodiscard]] static std::optional<std::uint64_t> number_in(Bytes value);
+
+ private:
+  std::vector<std::byte> bytes_;
+};
+
+// Ignores acknowledgements before `begin` (the warm-up), and from `end` on.
+class Tally {
+ public:
+  Tally(const Workload& workload, BenchClock::time_point start)
+      : begin_(start + workload.warmup),
+        end_(begin_ + workload.duration),
+        record_bytes_(workload.record_bytes) {}
+
+  [[nodiscard]] BenchClock::time_point begin() const { return begin_; }
+  [[nodiscard]] BenchClock::time_point end() const { return end_; }
+
+  // Adds a record that was started, or due, at `started` and acknowledged at `now`.
+  void acknowledged(BenchClock::time_point started, BenchClock::time_point now) {
+    if (now < begin_ || now >= end_) return;
+    ++records_;
+    latency_.record(std::chrono::nanoseconds(now - started).count());
+  }
+
+  [[nodiscard]] RunResult result() const {
+    return {.records = records_,
+            .bytes = records_ * record_bytes_,
+            .seconds = std::chrono::duration<double>(end_ - begin_).count(),
+            .latency = latency_,
+            .server_cpu_seconds = {},
+            .note = {}};
+  }
+
+ private:
+  BenchClock::time_point begin_;
+  BenchClock::time_point end_;
+  std::size_t record_bytes_;
+  std::uint64_t records_ = 0;
+  Histogram latency_;
+};
+
+// The schedule of records at a fixed rate. Record k is due at start + k / rate, even if earlier
+// ones are late. So a stall shows in the latency of every record that it delays (no coordinated
+// omission).
+class Schedule {
+ public:
+  Schedule(double rate, BenchClock::time_point start) : rate_(rate), start_(start) {}
+
+  [[nodiscard]] BenchClock::time_point due(std::uint64_t record) const {
+    return start_ + std::chrono::duration_cast<BenchClock::duration>(
+                        std::chrono::duration<double>(static_cast<double>(record) / rate_));
+  }
+  // If the next record is due at `now`, returns true and goes to the one after it.
+  [[nodiscard]] bool take(BenchClock::time_point now) {
+    if (due(next_) > now) return false;
+    ++next_;
+    return true;
+  }
+  // Number of the record for the next take().
+  [[nodiscard]] std::uint64_t next() const { return next_; }
+
+ private:
+  double rate_;
+  BenchClock::time_point start_;
+  std::uint64_t next_ = 0;
+};
 
 }  // namespace lignum::cli

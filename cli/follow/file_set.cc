@@ -17,7 +17,6 @@
 #include <utility>
 #include <vector>
 
-#include "cli/follow/file_pattern.h"
 #include "cli/follow/folders.h"
 #include "cli/follow/follow_state.h"
 #include "cli/follow/followed_file.h"

@@ -1,5 +1,3 @@
-#include "cli/follow/follower.h"
-
 #include <fmt/format.h>
 #include <sys/resource.h>
 
@@ -7,6 +5,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <expected>
 #include <memory>
 #include <optional>
@@ -14,12 +13,13 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "cli/append_report.h"
 #include "cli/append_stream.h"
 #include "cli/exit_code.h"
-#include "cli/follow/delivery.h"
 #include "cli/follow/file_set.h"
 #include "cli/follow/follow_state.h"
 #include "cli/follow/followed_file.h"
@@ -31,10 +31,165 @@
 #include "net/client/client.h"
 #include "net/reading/pause.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 
 namespace lignum::cli {
 
 namespace {
+
+// Counts how far the records of each file are in the log.
+//
+// Thread-safe: one thread sends, and outcomes arrive on the client's thread. All records go to one
+// shard, in the order in which they were sent.
+class Delivery {
+ public:
+  // By the number of the file.
+  using Positions = std::unordered_map<std::uint32_t, std::uint64_t>;
+  struct State {
+    // Where records that positions() does not count may be. Empty before the first one is in the
+    // log.
+    std::optional<LogPlace> next;
+    std::uint64_t acknowledged = 0;
+    std::uint64_t on_their_way = 0;
+    // Why a record is not in the log. None is sent after it.
+    std::optional<Error> failure;
+  };
+
+  void start() EXCLUDES(mutex_);
+  // Takes back the last start().
+  void withdraw() EXCLUDES(mutex_);
+  // As in FollowedRecord.
+  struct Sent {
+    std::uint32_t file = 0;
+    std::uint64_t position = 0;
+    bool is_ahead = false;
+  };
+  void finish(const Sent& sent, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
+  [[nodiscard]] State state() EXCLUDES(mutex_);
+  // Records that were acknowledged since state() may count, too.
+  [[nodiscard]] Positions positions() EXCLUDES(mutex_);
+  // The file with this number has no more records.
+  void forget(std::uint32_t file) EXCLUDES(mutex_);
+
+ private:
+  Mutex mutex_;
+  State state_ GUARDED_BY(mutex_);
+  Positions positions_ GUARDED_BY(mutex_);
+};
+
+void Delivery::start() {
+  const MutexLock lock(mutex_);
+  ++state_.on_their_way;
+}
+
+void Delivery::withdraw() {
+  const MutexLock lock(mutex_);
+  --state_.on_their_way;
+}
+
+void Delivery::finish(const Sent& sent, const Result<AppendAck>& outcome) {
+  const MutexLock lock(mutex_);
+  --state_.on_their_way;
+  if (!outcome) {
+    if (!state_.failure) state_.failure = outcome.error();
+    return;
+  }
+  ++state_.acknowledged;
+  positions_[sent.file] = sent.position;
+  // Only the record itself says how far it is ahead.
+  if (sent.is_ahead) return;
+  state_.next = {.shard = outcome->shard.value(), .offset = outcome->offset.value() + 1};
+}
+
+Delivery::State Delivery::state() {
+  const MutexLock lock(mutex_);
+  return state_;
+}
+
+Delivery::Positions Delivery::positions() {
+  const MutexLock lock(mutex_);
+  return positions_;
+}
+
+void Delivery::forget(std::uint32_t file) {
+  const MutexLock lock(mutex_);
+  positions_.erase(file);
+}
+
+// The agent: reads the files and the journal, appends their records, and stores how far it came.
+//
+// Nothing blocks it for long, so that it notices rotations during an outage, too. Then it reads
+// nothing more, but keeps the files open. The state is stored before the first record of a file is
+// sent, and every second after that. Its positions count only acknowledged records. After a crash
+// it asks the log which later ones arrived.
+class Follower {
+ public:
+  // `state` was loaded from `file`. All arguments but `state` outlive the object.
+  Follower(Session& session, const FollowOptions& options, const StateFile& file,
+           const FollowState& state);
+  Follower(const Follower&) = delete;
+  Follower& operator=(const Follower&) = delete;
+  // Closes the client.
+  ~Follower();
+
+  // Runs until SIGTERM or Ctrl-C, or with --once to the ends of the files.
+  [[nodiscard]] Outcome run();
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  [[nodiscard]] bool stops() const { return session_.interrupted.load(); }
+  // Fails only if waiting for a node does not help.
+  [[nodiscard]] Result<void> try_to_open_log();
+  // Finds or creates the stream, and skips what an earlier run has appended.
+  [[nodiscard]] Result<void> open_log();
+  [[nodiscard]] Result<void> skip_sent_records();
+  // The same without the state of that run.
+  [[nodiscard]] Result<void> find_lost_positions();
+  // Fails no append after another one.
+  [[nodiscard]] Result<std::unique_ptr<Client>> connect_reader() const;
+  // Finds new files.
+  void look();
+  // Reads a piece of each file and of the journal. False if there was nothing to do.
+  [[nodiscard]] bool read(Clock::time_point now);
+  [[nodiscard]] bool read_files(Clock::time_point now);
+  void close_quiet_files(Clock::time_point now);
+  // False if the client has no room for all records.
+  [[nodiscard]] bool send();
+  [[nodiscard]] Outcome finish();
+  void store();
+  void store_if_due(Clock::time_point now);
+  // Reports the start and the end of an outage.
+  void watch_outage(Clock::time_point now);
+  void tell_waiting(std::string_view reason);
+  void tell_resumed();
+
+  Session& session_;
+  const FollowOptions& options_;
+  const StateFile& state_file_;
+  std::vector<LogPlace> unsure_;
+  // Until the log was asked for them.
+  bool positions_lost_;
+  FileSet files_;
+  std::optional<JournalSet> journal_;
+  Delivery delivery_;
+  // Read, but not sent yet.
+  std::deque<FollowedRecord> records_;
+  std::string buffer_;
+  bool log_is_open_ = false;
+  // The files were looked at since they were read.
+  bool looked_ = false;
+  // Files were added or closed since the state was stored.
+  bool files_changed_ = false;
+  std::uint64_t stored_acknowledged_ = 0;
+  Clock::time_point stored_at_;
+  bool store_failed_ = false;
+
+  bool waiting_ = false;
+  std::uint64_t last_acknowledged_ = 0;
+  // The last acknowledgement, or the last time at which none was expected.
+  Clock::time_point quiet_since_;
+};
 
 constexpr std::chrono::milliseconds kLookEvery{100};
 // While the client has no room for more records.
@@ -69,8 +224,6 @@ std::size_t log_files_max() {
   if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) limit.rlim_cur = before;
   return limit.rlim_cur - std::min(kOthersMax, limit.rlim_cur / 2);
 }
-
-}  // namespace
 
 Follower::Follower(Session& session, const FollowOptions& options, const StateFile& file,
                    const FollowState& state)
@@ -315,6 +468,20 @@ void Follower::tell_waiting(std::string_view reason) {
 
 void Follower::tell_resumed() {
   if (std::exchange(waiting_, false)) session_.terminal.status("records are appended again");
+}
+
+}  // namespace
+
+Outcome run_follow(Session& session, const FollowOptions& options) {
+  if (options.journal) TRY(check_journal(options));
+  std::string path = options.state_file;
+  if (path.empty()) {
+    TRY_ASSIGN(usual, default_state_path(options.stream));
+    path = std::move(usual);
+  }
+  TRY_ASSIGN(file, StateFile::open(std::move(path)));
+  TRY_ASSIGN(state, file.load());
+  return Follower(session, options, file, state).run();
 }
 
 }  // namespace lignum::cli

@@ -14,10 +14,10 @@
 #include "cli/follow/follow_state.h"
 #include "cli/follow/followed_file.h"
 #include "cli/follow/journal_file.h"
-#include "cli/follow/journal_joiner.h"
+#include "cli/follow/journal_record.h"
 #include "cli/line_joiner.h"
 #include "cli/options.h"
-#include "net/intake/record_parts.h"
+#include "net/intake/record_intake.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 

@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/check/describe.h"
 #include "jepsen/check/history.h"
 #include "jepsen/check/violation.h"
 #include "raft/base/types.h"

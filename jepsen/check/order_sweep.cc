@@ -9,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/check/describe.h"
 #include "jepsen/check/final_log.h"
 #include "jepsen/check/history.h"
 #include "jepsen/check/violation.h"

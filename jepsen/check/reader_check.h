@@ -1,13 +1,17 @@
 #pragma once
 
-// Checks that readers got every record that they asked for and no others: by label, by append time,
-// and after a search by time.
+// Checks what readers saw, and what trims deleted, against the final log.
 
 #include "jepsen/check/final_log.h"
 #include "jepsen/check/history.h"
 #include "jepsen/check/violation.h"
 
 namespace lignum::jepsen {
+
+// Adds violations of kTrim to `found`: a first kept offset (of a read, a tail's gap or a replica's
+// final log) above all trims allowed by then; a record reported as trimmed that was not below the
+// first kept offset; a linearizable read from below a first kept offset that was reported earlier.
+void check_trims(const ShardHistory& history, Violations& found);
 
 // Adds to `found`
 //   under kMissed: a record that a tail wanted and skipped, or got without asking for it;

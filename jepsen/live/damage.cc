@@ -14,8 +14,8 @@
 #include <system_error>
 #include <vector>
 
+#include "jepsen/live/process.h"
 #include "jepsen/live/site.h"
-#include "jepsen/live/stop_signal.h"
 #include "net/client/client.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"

@@ -14,9 +14,8 @@
 
 #include "jepsen/live/catalogue_faults.h"
 #include "jepsen/live/damage.h"
-#include "jepsen/live/disk.h"
+#include "jepsen/live/devices.h"
 #include "jepsen/live/fault_page.h"
-#include "jepsen/live/network.h"
 #include "jepsen/live/node.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/room.h"

@@ -1,21 +1,67 @@
 #pragma once
 
+// Watches a real cluster and injects the planned faults into it.
+
 #include <cstdint>
 #include <map>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <vector>
 
 #include "jepsen/live/damage.h"
 #include "jepsen/live/fault.h"
 #include "jepsen/live/fault_plan.h"
-#include "jepsen/live/observer.h"
+#include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
 #include "jepsen/live/site.h"
 #include "jepsen/live/timeline.h"
+#include "net/client/client.h"
 #include "raft/base/mutex.h"
+#include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
+
+// Asks every node a few times a second which groups it leads. Has a thread of its own; all methods
+// may be called from any thread.
+class Observer {
+ public:
+  Observer(const std::vector<std::string>& endpoints, const Recorder& recorder);
+  Observer(const Observer&) = delete;
+  Observer& operator=(const Observer&) = delete;
+  Observer(Observer&&) = delete;
+  Observer& operator=(Observer&&) = delete;
+  ~Observer();
+
+  // The node, from 1, that leads the most groups.
+  [[nodiscard]] std::uint32_t busiest() const EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<LeaderSpan> leaders() const EXCLUDES(mutex_);
+  // When no process of this machine ran for a second or longer, as in a virtual machine that is
+  // paused. What a run then reports as slow may be nobody's fault.
+  [[nodiscard]] std::vector<FaultSpan> standstills() const EXCLUDES(mutex_);
+
+ private:
+  void observe();
+  // False after stop_.
+  [[nodiscard]] bool pause() EXCLUDES(mutex_);
+  void note(std::uint32_t node, const NodeStat& stat) EXCLUDES(mutex_);
+
+  const Recorder& recorder_;
+  std::vector<std::unique_ptr<Client>> clients_;
+  mutable Mutex mutex_;
+  struct Leader {
+    Term term;
+    LeaderSpan span;
+  };
+  // By group: who leads now.
+  std::map<GroupId, Leader> now_ GUARDED_BY(mutex_);
+  std::vector<LeaderSpan> past_ GUARDED_BY(mutex_);
+  std::vector<FaultSpan> standstills_ GUARDED_BY(mutex_);
+  StopSignal stop_;
+  std::thread thread_;
+};
 
 void print_progress(double seconds, std::string_view what);
 

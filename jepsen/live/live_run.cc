@@ -1,30 +1,180 @@
 #include "jepsen/live/live_run.h"
 
+#include <fmt/format.h>
+
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <cstdio>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <memory>
+#include <optional>
 #include <string>
+#include <system_error>
+#include <utility>
+#include <variant>
+#include <vector>
 
-#include <fmt/format.h>
+#include "jepsen/check/history.h"
+#include "jepsen/check/history_text.h"
 #include "jepsen/check/log_check.h"
 #include "jepsen/check/violation.h"
-#include "jepsen/live/evidence.h"
+#include "jepsen/live/devices.h"
+#include "jepsen/live/fault_plan.h"
 #include "jepsen/live/injector.h"
-#include "jepsen/live/judge.h"
-#include "jepsen/live/observer.h"
+#include "jepsen/live/node.h"
+#include "jepsen/live/pipe.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
 #include "jepsen/live/report.h"
 #include "jepsen/live/room.h"
 #include "jepsen/live/site.h"
 #include "jepsen/live/timeline.h"
-#include "jepsen/live/tool.h"
 #include "jepsen/live/workload.h"
 #include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
 
 namespace {
+
+// What explains a run, copied out of its room into a folder that remains.
+
+namespace fs = std::filesystem;
+
+// Writes what each node says of itself now.
+void save_state(const Site& site, const fs::path& folder) {
+  fs::create_directories(folder);
+  for (std::uint32_t number = 1; number <= site.size(); ++number) {
+    const cluster::RunResult stat = site.node(number).logctl({"--timeout", "2s", "stat"});
+    cluster::write_file(folder / fmt::format("node-{}.stat", number), stat.out + stat.err);
+  }
+}
+
+// Writes the faults as a script and the history as text, kills the nodes, and copies their logs and
+// data directories.
+void save_run(Site& site, const std::vector<PlannedFault>& plan, const History& history,
+              const fs::path& folder) {
+  fs::create_directories(folder);
+  std::string script;
+  for (const PlannedFault& fault : plan) script += script_line(fault) + "\n";
+  cluster::write_file(folder / "script", script);
+  std::ofstream text(folder / "history");
+  write_history(text, history);
+  for (std::uint32_t number = 1; number <= site.size(); ++number) {
+    const std::string name = fmt::format("node-{}", number);
+    cluster::Node& node = site.node(number);
+    node.kill();
+    cluster::write_file(folder / (name + ".log"), node.errors());
+    std::error_code ignored;
+    fs::copy(node.data(), folder / name,
+             fs::copy_options::recursive | fs::copy_options::overwrite_existing, ignored);
+  }
+}
+
+using std::chrono::milliseconds;
+
+constexpr milliseconds kAgreementPatience{60000};
+constexpr milliseconds kAgreementPause{100};
+constexpr milliseconds kReadPatience{10000};
+
+using Ends = std::map<ShardNumber, Offset>;
+
+// The ends of the shards that the node has; none if it cannot give one of them.
+std::optional<Ends> ends_of(Client& node, const AuditedStream& stream) {
+  const auto described = node.describe_stream(stream.name);
+  if (!described) return std::nullopt;
+  Ends ends;
+  for (const StreamDescription::Shard& shard : described->shards) {
+    if (shard.elsewhere) continue;
+    if (shard.unavailable) return std::nullopt;
+    ends[shard.number] = shard.next;
+  }
+  return ends;
+}
+
+struct AuditedNode {
+  std::uint32_t number = 0;
+  std::unique_ptr<Client> client;
+};
+
+// By node. None if the nodes have different ends of a shard, or one does not answer.
+std::optional<std::vector<Ends>> agreed_ends(const std::vector<AuditedNode>& nodes,
+                                             const AuditedStream& stream) {
+  std::vector<Ends> all;
+  Ends common;
+  for (const AuditedNode& node : nodes) {
+    const auto ends = ends_of(*node.client, stream);
+    if (!ends) return std::nullopt;
+    for (const auto& [shard, end] : *ends) {
+      if (common.try_emplace(shard, end).first->second != end) return std::nullopt;
+    }
+    all.push_back(*ends);
+  }
+  return common.size() == stream.shards ? std::optional(std::move(all)) : std::nullopt;
+}
+
+Result<std::vector<Value>> read_log(Client& node, const AuditedStream& stream, ShardNumber shard) {
+  TRY_ASSIGN(tail, node.tail({.streams = {stream.name},
+                              .shard = shard,
+                              .start = {.kind = TailStart::Kind::kEarliest}}));
+  std::vector<Value> values;
+  while (true) {
+    TRY_ASSIGN(item, tail->next(kReadPatience));
+    if (std::holds_alternative<::lignum::Tail::End>(item)) return values;
+    if (const auto* const record = std::get_if<ReadRecord>(&item)) {
+      const bool next = record->offset.value() == values.size();
+      values.push_back(next ? value_in(record->value) : Value::unreadable());
+    }
+  }
+}
+
+// Waits until all nodes have the same end of each shard, then adds the log of every node to the
+// history, as the node alone gives it. Nodes that did not start are left out. kTimeout if the nodes
+// do not agree on the ends, or a log cannot be read: the cluster has not recovered. No append may
+// be under way.
+Result<void> read_final_logs(const Site& site, const AuditedStream& stream, Recorder& recorder) {
+  std::vector<AuditedNode> nodes;
+  for (std::uint32_t number = 1; number <= site.size(); ++number) {
+    if (site.failed(number)) continue;
+    TRY_ASSIGN(client, Client::connect({.endpoints = {site.node(number).endpoint()},
+                                        .insecure = true,
+                                        .name = "judge",
+                                        .only_endpoints = true,
+                                        .connect_later = true}));
+    nodes.push_back({.number = number, .client = std::move(client)});
+  }
+  const auto deadline = std::chrono::steady_clock::now() + kAgreementPatience;
+  StopSignal never;
+  auto ends = agreed_ends(nodes, stream);
+  while (!ends) {
+    if (std::chrono::steady_clock::now() > deadline) {
+      return fail(Errc::kTimeout, "the nodes do not have the same records after a minute of rest");
+    }
+    static_cast<void>(never.wait_for(kAgreementPause));
+    ends = agreed_ends(nodes, stream);
+  }
+  for (std::size_t i = 0; i < nodes.size(); ++i) {
+    for (const auto& [shard, end] : (*ends)[i]) {
+      auto values = read_log(*nodes[i].client, stream, shard);
+      // Reading finds damage, which the node then repairs.
+      while (!values && std::chrono::steady_clock::now() < deadline) {
+        static_cast<void>(never.wait_for(kAgreementPause));
+        values = read_log(*nodes[i].client, stream, shard);
+      }
+      if (!values) {
+        return fail(values.error().code(), fmt::format("the log of node {} cannot be read: {}",
+                                                       nodes[i].number, values.error().describe()));
+      }
+      recorder.add_log({.stream = stream.id, .shard = shard},
+                       {.replica = nodes[i].number, .start = Offset()}, *values);
+    }
+  }
+  return {};
+}
 
 using std::chrono::milliseconds;
 

@@ -12,10 +12,10 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include "jepsen/check/history.h"
+#include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
-#include "jepsen/live/stop_signal.h"
 #include "jepsen/live/workload.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -32,7 +32,7 @@ constexpr milliseconds kEndPatience{60000};
 // No record_bytes() begin like this: their first number would be too large.
 constexpr std::string_view kLineStart = "line ";
 // Not in the output of logctl.
-constexpr std::string_view kNever = "\n\n";
+constexpr std::string_view kNoSuchText = "\n\n";
 
 // The number after `name`.
 std::optional<std::uint64_t> number_after(std::string_view text, std::string_view name) {
@@ -90,11 +90,11 @@ void Pipe::take_acks() {
 void Pipe::write_until(StopSignal& stop) {
   while (stop.wait_for(kLinePause)) {
     write_line();
-    static_cast<void>(logctl_.read_until(kNever, milliseconds(0)));
+    static_cast<void>(logctl_.read_until(kNoSuchText, milliseconds(0)));
     take_acks();
   }
   logctl_.close_input();
-  static_cast<void>(logctl_.read_until(kNever, kEndPatience));
+  static_cast<void>(logctl_.read_until(kNoSuchText, kEndPatience));
   take_acks();
   const auto ending = logctl_.wait(milliseconds(1000));
   if (acked_ != lines_.size() || !ending || ending->exit_code != 0) {

@@ -9,7 +9,6 @@
 #include "jepsen/check/history.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
-#include "jepsen/live/stop_signal.h"
 #include "jepsen/live/workload.h"
 #include "raft/base/payload.h"
 

@@ -13,10 +13,10 @@
 
 #include <fmt/format.h>
 #include "jepsen/check/history.h"
+#include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
-#include "jepsen/live/stop_signal.h"
 #include "jepsen/live/workload.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
+#include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
-#include "jepsen/live/stop_signal.h"
 #include "jepsen/live/workload.h"
 #include "net/client/client.h"
 #include "raft/base/random.h"

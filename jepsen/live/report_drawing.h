@@ -8,7 +8,7 @@
 
 namespace lignum::jepsen {
 
-// Returns an SVG element. Its parts have the classes of report_style.h.
+// Returns an SVG element. Its parts have the classes of report.cc.
 [[nodiscard]] std::string draw_timeline(const Timeline& timeline);
 
 }  // namespace lignum::jepsen

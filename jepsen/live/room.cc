@@ -28,7 +28,7 @@ namespace lignum::jepsen::live {
 
 namespace {
 
-constexpr int kCrashed = 5;
+constexpr int kRunCrashed = 5;
 constexpr int kInterrupted = 130;
 constexpr int kOwnNamespaces = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET;
 // Only the mount namespace of the room sees what is mounted there.
@@ -58,7 +58,7 @@ Room::Kind leave_namespaces() {
 // Ends the process group of the run. In a PID namespace everything else ends with its init.
 void end_all(int /*signal*/) {
   ::kill(0, SIGKILL);
-  ::_exit(kCrashed);
+  ::_exit(kRunCrashed);
 }
 
 void mount_folder() {
@@ -94,7 +94,7 @@ int wait_for(pid_t child, const sigset_t& signals) {
     if (::waitpid(child, &status, WNOHANG) != child) continue;
     if (WIFEXITED(status)) return WEXITSTATUS(status);
     fmt::print(stderr, "jepsen live: the run itself crashed with signal {}\n", WTERMSIG(status));
-    return kCrashed;
+    return kRunCrashed;
   }
 }
 

@@ -19,13 +19,11 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "jepsen/live/disk.h"
+#include "jepsen/live/devices.h"
 #include "jepsen/live/fault_page.h"
-#include "jepsen/live/network.h"
 #include "jepsen/live/node.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/room.h"
-#include "jepsen/live/tool.h"
 #include "raft/base/check.h"
 
 namespace lignum::jepsen::live {

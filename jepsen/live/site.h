@@ -9,9 +9,8 @@
 #include <string_view>
 #include <vector>
 
-#include "jepsen/live/disk.h"
+#include "jepsen/live/devices.h"
 #include "jepsen/live/fault_page.h"
-#include "jepsen/live/network.h"
 #include "jepsen/live/node.h"
 #include "jepsen/live/room.h"
 

@@ -6,8 +6,8 @@
 #include <thread>
 #include <vector>
 
+#include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
-#include "jepsen/live/stop_signal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

@@ -22,7 +22,7 @@ struct AstrayPlan {
 
 // Sets the wall clocks of simulated nodes wrong, by a second to ten years, forwards or backwards.
 //
-// Most clocks become right again before they may be trusted (server/replica/confirmed_clock.h). If
+// Most clocks become right again before they may be trusted (server/replica/clocks.h). If
 // the voters do not change, a minority of the nodes may have clocks that are always wrong. In some
 // runs all nodes are down for a while, so that nobody counts confirmed time. Owned by a Run. Used
 // only in runs without other clock faults (run_plan.cc), so that the true age of each record is

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "jepsen/check/agreement_check.h"
 #include "jepsen/check/history.h"
 #include "jepsen/check/log_check.h"
 #include "jepsen/check/violation.h"

@@ -20,7 +20,7 @@ namespace lignum::jepsen {
 //
 // If all damage was within what the cluster promises to survive, every node must serve every group,
 // and the whole history must be correct. If there was more damage, groups may have halted for good.
-// Their shards are checked only for contradictions (agreement_check.h); the shards of groups with a
+// Their shards are checked only for contradictions (log_check.h); the shards of groups with a
 // leader are checked in full.
 //
 // Cuts the power of every node. Deterministic.

@@ -1,5 +1,7 @@
 #include "jepsen/sim/backups.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -11,9 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/check/history.h"
-#include "jepsen/sim/memory_store.h"
 #include "jepsen/sim/replica_log.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"
@@ -36,7 +36,7 @@
 #include "server/group/offline_node.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/node/state_store.h"
 
 namespace lignum::jepsen {
 

@@ -7,8 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/event_queue.h"
-#include "jepsen/sim/losses.h"
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/world.h"
 #include "net/wire/moment.h"
@@ -19,8 +17,82 @@
 #include "raft/output.h"
 #include "server/group/group_host.h"
 #include "server/replica/replica.h"
+#include "server/router.h"
 
 namespace lignum::jepsen {
+
+bool Losses::lost(const ReplicaId& member) const {
+  return !nodes_.at(world_.hosts.at(member.node))->has(member);
+}
+
+void Losses::on_change(GroupId group, Index index, const raft::Membership& members) {
+  changes_[group].push_back({.index = index, .members = members});
+}
+
+bool Losses::enough(const std::vector<ReplicaId>& voters, const SimNode* also) const {
+  const auto left = std::ranges::count_if(voters, [&](const ReplicaId& voter) {
+    return !lost(voter) && (also == nullptr || !also->has(voter));
+  });
+  return 2 * static_cast<std::size_t>(left) > voters.size();
+}
+
+bool Losses::enough(const raft::Membership& members, const SimNode& also) const {
+  return enough(members.voters, &also) && (!members.joint() || enough(members.outgoing, &also));
+}
+
+bool Losses::may_decide(const std::vector<ReplicaId>& voters) const {
+  return enough(voters, nullptr);
+}
+
+bool Losses::may_lose(const SimNode& node) const {
+  std::size_t groups = node.plan().data_groups;
+  for (SimNode* each : nodes_) {
+    if (each->state() != SimNode::State::kServing) continue;
+    groups = std::max(groups, each->host()->router().table()->groups().size());
+  }
+  for (std::uint32_t group = 0; group <= groups; ++group) {
+    if (!may_lose(node, GroupId(group))) return false;
+  }
+  return true;
+}
+
+bool Losses::any_missing() const {
+  return std::ranges::any_of(nodes_, [this](SimNode* each) {
+    if (each->state() != SimNode::State::kServing) return false;
+    return std::ranges::any_of(each->host()->replicas(), [this](const server::Replica* replica) {
+      const raft::Core& core = replica->core();
+      const std::vector<ReplicaId>& voters = core.membership_at(core.commit()).voters;
+      return core.role() == raft::Role::kLeader &&
+             std::ranges::any_of(voters, [this](const ReplicaId& voter) { return lost(voter); });
+    });
+  });
+}
+
+bool Losses::may_lose(const SimNode& node, GroupId group) const {
+  std::vector<const raft::Core*> cores;
+  for (SimNode* each : nodes_) {
+    if (each->state() != SimNode::State::kServing) continue;
+    for (const server::Replica* replica : each->host()->replicas()) {
+      if (replica->group() == group) cores.push_back(&replica->core());
+    }
+  }
+  if (cores.empty()) return false;
+  const raft::Core* const newest = std::ranges::max(cores, {}, &raft::Core::commit);
+  const Index commit = newest->commit();
+  if (!enough(newest->membership_at(commit), node)) return false;
+  for (const raft::Core* core : cores) {
+    for (Index index = commit.next(); index <= core->last().index; index = index.next()) {
+      const raft::Membership& members = core->membership_at(index);
+      const bool changed = members != core->membership_at(Index(index.value() - 1));
+      if (changed && !enough(members, node)) return false;
+    }
+  }
+  const auto changes = changes_.find(group);
+  return changes == changes_.end() ||
+         std::ranges::all_of(changes->second, [&](const Change& change) {
+           return change.index <= commit || enough(change.members, node);
+         });
+}
 
 namespace {
 
@@ -194,6 +266,44 @@ void Churn::restore_step() {
     if (!changes.empty()) (void)ask(*seat.replica, changes);
   }
   world_.queue.after(kRestoreEvery, [this] { restore_step(); });
+}
+
+namespace {
+
+constexpr Moment kLookEvery = 50 * net::kMillisecond;
+
+}  // namespace
+
+Promotions::Promotions(World& world, std::vector<SimNode*> nodes)
+    : world_(world), nodes_(std::move(nodes)), random_(world.stream("promotions")) {}
+
+void Promotions::begin() {
+  running_ = nodes_.size() > 1 && random_.chance(1, 2);
+  if (running_) look();
+}
+
+void Promotions::look() {
+  if (!running_) return;
+  for (SimNode* node : nodes_) {
+    if (node->state() != SimNode::State::kServing) continue;
+    for (const server::Replica* replica : node->host()->replicas()) {
+      std::uint64_t& before = installed_[{node->number(), replica->group()}];
+      const std::uint64_t now = replica->snapshots_installed();
+      if (std::exchange(before, now) < now) promote(*node, replica->group());
+    }
+  }
+  world_.queue.after(kLookEvery, [this] { look(); });
+}
+
+void Promotions::promote(const SimNode& node, GroupId group) {
+  for (SimNode* each : nodes_) {
+    if (each->state() != SimNode::State::kServing || each->paused()) continue;
+    for (server::Replica* replica : each->host()->replicas()) {
+      const bool leads = replica->core().role() == raft::Role::kLeader;
+      if (!leads || replica->group() != group) continue;
+      if (replica->transfer_leadership(node.self())) ++world_.faults["led after a snapshot"];
+    }
+  }
 }
 
 }  // namespace lignum::jepsen

@@ -27,7 +27,6 @@
 #include "storage/format/data_layout.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/log_survey.h"
 #include "storage/log/manifest.h"

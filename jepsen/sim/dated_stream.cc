@@ -10,8 +10,6 @@
 
 #include <fmt/format.h>
 #include "jepsen/sim/sim_client.h"
-#include "jepsen/sim/sim_clock.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "net/client/call.h"
 #include "net/client/client.h"

@@ -9,8 +9,6 @@
 #include <vector>
 
 #include "jepsen/sim/damage.h"
-#include "jepsen/sim/event_queue.h"
-#include "jepsen/sim/link.h"
 #include "jepsen/sim/node_files.h"
 #include "jepsen/sim/partitions.h"
 #include "jepsen/sim/quorum_loss.h"
@@ -18,8 +16,7 @@
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
-#include "jepsen/sim/sim_pools.h"
-#include "jepsen/sim/trace.h"
+#include "jepsen/sim/sim_ports.h"
 #include "jepsen/sim/world.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -12,11 +12,10 @@
 #include "jepsen/sim/churn.h"
 #include "jepsen/sim/damage.h"
 #include "jepsen/sim/growth.h"
-#include "jepsen/sim/losses.h"
 #include "jepsen/sim/partitions.h"
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
-#include "jepsen/sim/sim_pools.h"
+#include "jepsen/sim/sim_ports.h"
 #include "jepsen/sim/world.h"
 #include "raft/base/random.h"
 
@@ -74,7 +73,7 @@ struct FaultPlan {
   // Also damage that cannot be distinguished from a torn write, so that entries are lost silently.
   // For tests of the checks.
   bool unproven = false;
-  // A whole disk is lost, if the groups can survive it (losses.h). Until the end of the run the new
+  // A whole disk is lost, if the groups can survive it (churn.h). Until the end of the run the new
   // member on that node replaces the lost one. Not with nodes that are held down at the end.
   Moment wipe = 0;
   // Once, for an even number of nodes and unchanged members: half of the nodes are lost, and the

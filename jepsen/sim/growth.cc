@@ -11,10 +11,9 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include "jepsen/sim/losses.h"
+#include "jepsen/sim/churn.h"
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/moment.h"
@@ -30,7 +29,7 @@
 #include "server/group/meta_group.h"
 #include "server/group/placer.h"
 #include "server/group/requests.h"
-#include "server/meta/replica_placement.h"
+#include "server/meta/placement.h"
 #include "server/replica/replica.h"
 #include "server/router.h"
 

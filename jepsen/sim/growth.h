@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/losses.h"
+#include "jepsen/sim/churn.h"
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/world.h"

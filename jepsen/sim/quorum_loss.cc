@@ -10,7 +10,6 @@
 #include <fmt/format.h>
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"

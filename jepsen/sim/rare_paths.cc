@@ -9,7 +9,6 @@
 #include <string_view>
 #include <utility>
 
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"

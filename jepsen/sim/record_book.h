@@ -1,5 +1,7 @@
 #pragma once
 
+// The values that simulated clients write, and the book of all of them.
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -8,10 +10,19 @@
 
 #include "jepsen/check/history.h"
 #include "net/client/client.h"
+#include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen {
+
+// Client u32, sequence u64 (little-endian).
+inline constexpr std::size_t kValueBytesMin = 12;
+
+// Returns `bytes` bytes, but at least kValueBytesMin.
+[[nodiscard]] std::vector<std::byte> record_bytes(Value value, std::size_t bytes);
+// Returns Value::unreadable() for bytes that record_bytes() did not make.
+[[nodiscard]] Value value_of(Bytes bytes);
 
 // The records that the users of a run have appended, and those that were acknowledged. What readers
 // get is compared with them.

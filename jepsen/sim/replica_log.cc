@@ -1,15 +1,17 @@
 #include "jepsen/sim/replica_log.h"
 
+#include <fmt/format.h>
+
 #include <cstddef>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/check/history.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "jepsen/sim/sim_disk.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
@@ -17,7 +19,7 @@
 #include "raft/entry.h"
 #include "raft/hard_state.h"
 #include "server/group/data_directory.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "storage/format/data_layout.h"
 #include "storage/format/file.h"
 #include "storage/format/record.h"
@@ -28,6 +30,30 @@
 #include "storage/node/identity_file.h"
 
 namespace lignum::jepsen {
+
+bool CommittedLog::note(LogId entry, Term by) {
+  const auto [known, first] =
+      entries_.try_emplace(entry.index, Entry{.term = entry.term, .by = by});
+  return first || known->second.term == entry.term;
+}
+
+std::optional<Term> CommittedLog::term_at(Index index) const {
+  const auto known = entries_.find(index);
+  return known == entries_.end() ? std::nullopt : std::optional(known->second.term);
+}
+
+bool CommittedLog::had(LogId entry, Term term) const {
+  const auto known = entries_.find(entry.index);
+  return known != entries_.end() && known->second.term == entry.term && known->second.by <= term;
+}
+
+bool CommittedLog::excludes(LogId entry) const {
+  const auto after = entries_.upper_bound(entry.index);
+  if (after == entries_.begin()) return false;
+  // Of all known entries up to there, this one has the highest term.
+  const auto& [index, known] = *std::prev(after);
+  return index == entry.index ? known.term != entry.term : known.term > entry.term;
+}
 
 namespace {
 

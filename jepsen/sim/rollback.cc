@@ -13,7 +13,7 @@
 
 #include <fmt/format.h>
 #include "jepsen/check/history.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "jepsen/sim/sim_client.h"
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"

@@ -9,10 +9,10 @@
 
 #include <fmt/format.h>
 #include "jepsen/sim/faults.h"
-#include "jepsen/sim/link.h"
 #include "jepsen/sim/rare_paths.h"
+#include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
-#include "jepsen/sim/sim_pools.h"
+#include "jepsen/sim/sim_ports.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"
 #include "net/peer/snapshot_messages.h"
@@ -22,7 +22,7 @@
 #include "server/repair/log_repairer.h"
 #include "storage/format/compression.h"
 #include "storage/format/data_layout.h"
-#include "storage/log/frame_format.h"
+#include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segmented_log.h"
 #include "storage/node/hard_state_file.h"

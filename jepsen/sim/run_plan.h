@@ -6,8 +6,8 @@
 
 #include "jepsen/sim/astray_clocks.h"
 #include "jepsen/sim/faults.h"
-#include "jepsen/sim/link.h"
 #include "jepsen/sim/rare_paths.h"
+#include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/workload.h"
 #include "net/wire/moment.h"

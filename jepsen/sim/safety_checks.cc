@@ -13,11 +13,9 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "jepsen/sim/committed_log.h"
 #include "jepsen/sim/replica_log.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "raft/base/types.h"
 #include "raft/core.h"

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
-#include "jepsen/sim/committed_log.h"
+#include "jepsen/sim/replica_log.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/state_checks.h"

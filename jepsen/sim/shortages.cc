@@ -5,7 +5,6 @@
 #include <string_view>
 #include <vector>
 
-#include "jepsen/sim/event_queue.h"
 #include "jepsen/sim/faults.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"

@@ -16,7 +16,6 @@
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"
 #include "raft/base/error.h"
-#include "storage/node/memory_state_store.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::jepsen {

@@ -1,5 +1,7 @@
 #include "jepsen/sim/shrink.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cstddef>
@@ -11,18 +13,31 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/sim/faults.h"
-#include "jepsen/sim/link.h"
-#include "jepsen/sim/reason.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
+#include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/world.h"
 #include "net/wire/moment.h"
 #include "raft/base/check.h"
 #include "raft/base/function_ref.h"
 
 namespace lignum::jepsen {
+
+std::string reason_of(std::string_view what) {
+  constexpr std::string_view kTime = "at #.# s: ";
+  std::string reason;
+  for (const char character : what) {
+    const bool digit = character >= '0' && character <= '9';
+    if (!digit) {
+      reason += character;
+    } else if (!reason.ends_with('#')) {
+      reason += '#';
+    }
+  }
+  if (reason.starts_with(kTime)) reason.erase(0, kTime.size());
+  return reason;
+}
 
 namespace {
 

@@ -2,19 +2,24 @@
 
 // Reduces a failing run to the few faults that are needed for the failure.
 //
-// Removes faults, weather, users and time while the run still fails for the same reason (reason.h);
+// Removes faults, weather, users and time while the run still fails for the same reason (shrink.h);
 // another reason would be another bug. Each attempt is a whole run. Halves the set of remaining
 // strikes again and again (delta debugging, Zeller 2002), so in the end no single strike can be
 // removed.
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "raft/base/function_ref.h"
 
 namespace lignum::jepsen {
+
+// Replaces each number in `what` by "#" and removes the simulated time in front: "leads term 7" and
+// "leads term 12" are the same reason. `what` is that of a RunReport or a FailedSeed.
+[[nodiscard]] std::string reason_of(std::string_view what);
 
 // The reduced plan, and the report of its run.
 struct Shrunk {

@@ -7,8 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/link.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "net/wire/moment.h"
 

@@ -19,14 +19,11 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "jepsen/sim/event_queue.h"
 #include "jepsen/sim/shortages.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_network.h"
-#include "jepsen/sim/sim_pools.h"
 #include "jepsen/sim/sim_ports.h"
 #include "jepsen/sim/sim_server.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/raft_codec.h"
@@ -41,10 +38,10 @@
 #include "raft/options.h"
 #include "server/base/ports.h"
 #include "server/group/data_directory.h"
+#include "server/group/group_files.h"
 #include "server/group/group_host.h"
 #include "server/group/meta_group.h"
 #include "server/group/open_work.h"
-#include "server/group/segment_store.h"
 #include "server/replica/replica.h"
 #include "server/service/dispatch.h"
 #include "server/snapshot/checkpoints.h"
@@ -52,7 +49,6 @@
 #include "storage/format/disk_reserve.h"
 #include "storage/format/file.h"
 #include "storage/node/identity_file.h"
-#include "storage/node/memory_state_store.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::jepsen {

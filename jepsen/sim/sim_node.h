@@ -9,10 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "jepsen/sim/sim_clock.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_network.h"
-#include "jepsen/sim/sim_pools.h"
+#include "jepsen/sim/sim_ports.h"
 #include "jepsen/sim/world.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/raft_codec.h"
@@ -23,16 +22,15 @@
 #include "raft/options.h"
 #include "server/base/ports.h"
 #include "server/group/data_directory.h"
+#include "server/group/group_files.h"
 #include "server/group/group_host.h"
 #include "server/group/meta_group.h"
-#include "server/group/segment_store.h"
 #include "server/repair/log_scrubber.h"
-#include "server/replica/confirmed_clock.h"
+#include "server/replica/clocks.h"
 #include "server/service/dispatch.h"
 #include "server/shard/producer_table.h"
-#include "server/snapshot/transfer_pace.h"
+#include "server/snapshot/snapshot_sender.h"
 #include "storage/format/file.h"
-#include "storage/node/memory_state_store.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::jepsen {

@@ -8,7 +8,6 @@
 
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/world.h"
-#include "net/wire/request_handler.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "raft/base/payload.h"

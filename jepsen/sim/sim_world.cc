@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/paged_bytes.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_inode.h"
 #include "jepsen/sim/sim_tree.h"

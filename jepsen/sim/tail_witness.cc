@@ -9,7 +9,7 @@
 #include <fmt/format.h>
 #include "jepsen/check/history.h"
 #include "jepsen/sim/damage.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"
 #include "net/client/client.h"

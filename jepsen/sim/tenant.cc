@@ -10,7 +10,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "jepsen/sim/event_queue.h"
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"
@@ -20,7 +19,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "server/access/access_table.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/group/group_host.h"
 #include "server/group/meta_group.h"
 #include "server/group/requests.h"

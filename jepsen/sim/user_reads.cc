@@ -13,11 +13,9 @@
 
 #include <fmt/format.h>
 #include "jepsen/check/history.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "jepsen/sim/sim_client.h"
-#include "jepsen/sim/sim_clock.h"
 #include "jepsen/sim/tail_witness.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/user.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"

@@ -13,9 +13,8 @@
 
 #include <fmt/format.h>
 #include "jepsen/check/history.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "jepsen/sim/sim_client.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/world.h"
 #include "net/client/call.h"
 #include "net/client/client.h"

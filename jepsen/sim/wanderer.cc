@@ -18,7 +18,6 @@
 #include "jepsen/sim/sim_client.h"
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/tail_witness.h"
-#include "jepsen/sim/trace.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"
 #include "net/client/client.h"

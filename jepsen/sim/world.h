@@ -1,18 +1,125 @@
 #pragma once
 
+// What everything in a simulation shares: virtual time and its events, the trace, and the clocks of
+// the machines.
+
+#include <cstddef>
 #include <cstdint>
 #include <cstdio>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
-#include "jepsen/sim/event_queue.h"
-#include "jepsen/sim/trace.h"
+#include "net/wire/moment.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
+#include "server/base/ports.h"
 
 namespace lignum::jepsen {
+
+using Moment = net::Moment;
+
+// The events of a simulated world, and its virtual time.
+//
+// Events run one at a time, ordered by (time, sequence). Events with the same time run in the order
+// in which they were added, so the same calls give the same run. Nothing waits: each step moves the
+// time to the next event. Owned by a World; one thread.
+class EventQueue {
+ public:
+  using Action = std::move_only_function<void()>;
+
+  // Limit for the waiting events (CHECKed). If it is reached, an event creates new ones endlessly.
+  static constexpr std::size_t kWaitingMax = std::size_t{1} << 22;
+
+  // Microseconds since the start of the world.
+  [[nodiscard]] Moment now() const { return now_; }
+  // Runs `action` at `when`. If that has passed, runs it now, after all events that wait for this
+  // moment.
+  void at(Moment when, Action action);
+  void after(Moment delay, Action action) { at(now_ + delay, std::move(action)); }
+
+  // Runs the next event. Returns false if no event is left.
+  bool step();
+  // When the next event is due.
+  [[nodiscard]] std::optional<Moment> next() const;
+  // Events run so far.
+  [[nodiscard]] std::uint64_t steps() const { return steps_; }
+
+ private:
+  // The heap has small values that are cheap to move; the actions stay in their slots.
+  struct Due {
+    Moment when = 0;
+    std::uint64_t sequence = 0;
+    std::uint32_t slot = 0;
+    friend bool operator>(const Due& a, const Due& b) {
+      return a.when != b.when ? a.when > b.when : a.sequence > b.sequence;
+    }
+  };
+
+  Moment now_ = 0;
+  std::uint64_t sequence_ = 0;
+  std::uint64_t steps_ = 0;
+  std::vector<Due> heap_;
+  std::vector<Action> slots_;
+  std::vector<std::uint32_t> free_slots_;
+};
+
+using Moment = net::Moment;
+
+enum class TraceKind : std::uint8_t {
+  kBoot,     // a node opens its data directory
+  kServing,  // a node starts to serve
+  kCrash,    // power loss, kill or shutdown
+  kPause,    // a node is paused or resumed
+  kDisk,     // a piece of disk work ran
+  kPacket,   // bytes arrived at an end of a stream, or a message at a node
+  kStream,   // a stream was opened or has ended
+  kFault,    // a fault begins or ends
+  kOutcome,  // a client's operation ended
+  kCommit,   // a replica applied an entry
+  kRole,     // a replica changed its role
+  kReport,   // a message for a node's operator
+  kPhase,    // the run enters its next phase
+  kRare,     // a rare path was taken on purpose
+  kSend,     // a node sends a Raft message to another one
+};
+
+// The trace of a run: a hash of all its events, and optionally their text.
+//
+// Every event is recorded with a few numbers, which are mixed into the hash. Two runs with equal
+// hashes had the same events in the same order at the same times, which proves that the simulation
+// is deterministic. Text is created only if it is written somewhere.
+class Trace {
+ public:
+  // `out` gets the text and must outlive the trace. Null: no text.
+  explicit Trace(std::FILE* out) : out_(out) {}
+
+  struct Event {
+    TraceKind kind;
+    Moment at = 0;
+    std::uint32_t who = 0;
+    std::uint64_t a = 0;
+    std::uint64_t b = 0;
+  };
+  // `text` is called only if there is an output for text.
+  void note(const Event& event, const std::function<std::string()>& text);
+  void note(const Event& event) { mix(event); }
+
+  [[nodiscard]] std::uint64_t hash() const { return hash_; }
+  [[nodiscard]] bool read() const { return out_ != nullptr; }
+
+ private:
+  void mix(const Event& event);
+
+  std::FILE* const out_;
+  std::uint64_t hash_ = 0xCBF29CE484222325ULL;
+};
+
+// A stable hash of text, for the numbers of an event.
+[[nodiscard]] std::uint64_t text_hash(std::string_view text);
 
 // The result of a run. The numbers are exit codes of `jepsen sim` (docs/testing.md). A crash of the
 // simulator itself is detected by its parent process.
@@ -82,5 +189,48 @@ class World {
 [[nodiscard]] Moment draw_between(Random& random, Moment least, Moment most);
 // True `per_million` times out of a million.
 [[nodiscard]] bool draw_chance(Random& random, std::uint32_t per_million);
+
+// The two clocks of a simulated node. They can run fast or slow, and the wall clock can jump.
+class SimClock {
+ public:
+  // The start of the wall clock: 2023-11-14.
+  static constexpr std::int64_t kEpochUs = 1'700'000'000'000'000;
+
+  [[nodiscard]] server::Now read(Moment now) const {
+    return {.wall_us = kEpochUs + wall_offset_ + monotonic(now), .monotonic_us = monotonic(now)};
+  }
+  // Returns the time until the monotonic clock shows `due`, at its current rate. 0 if that has
+  // passed.
+  [[nodiscard]] Moment delay_until(std::int64_t due, Moment now) const {
+    const std::int64_t left = due - monotonic(now);
+    if (left <= 0) return 0;
+    return left * kMillion / (kMillion + drift_ppm_) + 1;
+  }
+  // From now on the clocks run too fast by `ppm` parts per million; must be above -1,000,000.
+  void set_drift(std::int64_t ppm, Moment now) {
+    base_ = monotonic(now);
+    since_ = now;
+    drift_ppm_ = ppm;
+  }
+  void jump_wall(std::int64_t by_us) { wall_offset_ += by_us; }
+  // The machine restarts: the monotonic clock starts at any value, the wall clock continues.
+  void reboot(std::int64_t monotonic_us, Moment now) {
+    wall_offset_ += monotonic(now) - monotonic_us;
+    base_ = monotonic_us;
+    since_ = now;
+  }
+
+ private:
+  static constexpr std::int64_t kMillion = 1'000'000;
+  [[nodiscard]] std::int64_t monotonic(Moment now) const {
+    const std::int64_t passed = now - since_;
+    return base_ + passed + passed * drift_ppm_ / kMillion;
+  }
+
+  std::int64_t base_ = 1'000'000;
+  Moment since_ = 0;
+  std::int64_t drift_ppm_ = 0;
+  std::int64_t wall_offset_ = 0;
+};
 
 }  // namespace lignum::jepsen

@@ -16,7 +16,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/chain.h"
+#include "storage/format/checksums.h"
 
 namespace lignum::net {
 

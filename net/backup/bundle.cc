@@ -18,8 +18,8 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/checksums.h"
 #include "storage/format/compression.h"
-#include "storage/format/crc32c.h"
 
 namespace lignum::net {
 

@@ -18,7 +18,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 
 namespace lignum::net {
 

@@ -249,7 +249,7 @@ struct TailOptions {
   // but batches with one arrive whole, and old nodes skip none: `filter` is needed as well.
   std::string query = {};
   // Have the nodes count the records: next() returns Counts, in any order. Records that a node
-  // cannot count still come as records, so handle both (net/query/counting.h). Needs `query` if
+  // cannot count still come as records, so handle both (net/query/matching.h). Needs `query` if
   // there is a `filter`; not for tails that follow or start with kLast. cursor() is of no use then.
   std::optional<CountBy> count = {};
   // Return missing records as a Gap and continue. Otherwise the tail ends with an error.

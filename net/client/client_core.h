@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/backoff.h"
 #include "net/client/call.h"
 #include "net/client/connection_core.h"
 #include "net/client/routing_cache.h"

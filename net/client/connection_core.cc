@@ -9,8 +9,8 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/message.h"
 #include "net/wire/moment.h"
-#include "net/wire/protocol_version.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

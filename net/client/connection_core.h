@@ -11,7 +11,6 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/backoff.h"
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"

@@ -18,7 +18,7 @@
 #include "net/client/producer_batch.h"
 #include "net/client/producer_shard.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/partitioner.h"
+#include "net/routing/hash_ring.h"
 #include "net/wire/moment.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/backoff.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/producer_batch.h"

@@ -17,6 +17,14 @@
 
 namespace lignum::net {
 
+// Returns the sequence number after `count` records from `sequence` on. 0 follows 2^31 - 1
+// (KIP-98).
+[[nodiscard]] std::int32_t sequence_after(std::int32_t sequence, std::uint32_t count);
+
+// Returns a copy of the batch with another stamp and a new CRC; the records are unchanged. `batch`
+// must come from BatchBuilder.
+[[nodiscard]] Payload restamp(const Payload& batch, const ProducerStamp& stamp);
+
 // Conversion of a Record to the views that an append takes. The result of borrow() points into
 // `record` and `fields`, which must come from fields_of().
 [[nodiscard]] std::vector<FieldView> fields_of(const Record& record);

@@ -14,7 +14,6 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/producer_batch.h"
-#include "net/client/producer_stamp.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"
 #include "raft/base/buggify.h"

@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "net/client/backoff.h"
 #include "net/client/call.h"
 #include "net/client/producer_batch.h"
 #include "net/wire/moment.h"

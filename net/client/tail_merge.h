@@ -1,9 +1,14 @@
 #pragma once
 
+// The merged order of several shards, and the search for its last N records.
+
+#include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "net/client/tail_shard.h"
 #include "raft/base/types.h"
@@ -31,5 +36,82 @@ struct MergeStep {
 // Returns the next step. Also ends the shards whose first batch is not before `until`.
 [[nodiscard]] MergeStep next_step(std::span<const std::unique_ptr<TailShard>> shards,
                                   std::optional<TimeUs> until);
+
+// The reply of a node about one shard.
+struct TailBounds {
+  Offset start;
+  Offset watermark;
+  // First offset at or after the requested time. The watermark if all records are older.
+  Offset at;
+  TimeUs closed = 0;
+  // Append time of the record before the watermark.
+  std::optional<TimeUs> last_append = std::nullopt;
+};
+
+// Finds the last N records of several shards in their merged order. It searches back in windows of
+// time until one has N records that pass the filter, or reaches the start of the logs.
+//
+// A window begins at the same place of the merged order in all shards. So if it has at least N
+// records, its last N are the last N of all. Windows start at 16 ms and grow by a factor of four
+// until one has enough records. If it has far too many, for example after a burst, halving finds a
+// shorter one. Both steps only request offsets, which is cheap: at most about 50 rounds before a
+// scan. A scan reads little more than 4 N records, or those of one millisecond. If too few pass the
+// filter, the next window has four times as many. Memory: one position for each requested record.
+//
+// Part of TailReader, which sends the requests and passes on the replies.
+class LastSearch {
+ public:
+  // `ends`: the watermarks at the start; later records are ignored. `newest`: no record has a later
+  // append time.
+  LastSearch(std::uint64_t count, std::vector<TailBounds> ends, TimeUs newest);
+
+  // Start of the window. The owner requests the offset at this time from every shard.
+  [[nodiscard]] TimeUs window_start() const { return newest_ - span_; }
+  enum class Verdict : std::uint8_t { kAskAgain, kScan };
+  // Receives the offsets at window_start(). kAskAgain: too few or far too many records, request the
+  // next window. kScan: read the records and count them.
+  [[nodiscard]] Verdict on_window(std::span<const TailBounds> at);
+  // The range to scan, after kScan.
+  [[nodiscard]] Offset scan_start(std::size_t shard) const;
+  [[nodiscard]] Offset end(std::size_t shard) const { return ends_.at(shard).watermark; }
+
+  [[nodiscard]] const std::vector<TailBounds>& ends() const { return ends_; }
+
+  // Receives a record that passes the filter, in the merged order.
+  void on_record(std::size_t shard, Offset offset);
+  // Called after the scan. Returns the start position of each shard, or nothing if too few records
+  // passed: then request the next window.
+  [[nodiscard]] std::optional<std::vector<Offset>> on_scanned();
+
+ private:
+  struct Place {
+    std::size_t shard;
+    Offset offset;
+  };
+
+  // The records in a window of time.
+  struct Window {
+    TimeUs span = 0;
+    std::vector<Offset> starts;
+    std::uint64_t records = 0;
+    // True if the window reaches the start of all logs.
+    bool everything = false;
+  };
+
+  [[nodiscard]] Window window(std::span<const TailBounds> at) const;
+  [[nodiscard]] Verdict next_window();
+
+  std::uint64_t count_;
+  std::vector<TailBounds> ends_;
+  TimeUs newest_;
+  TimeUs span_;
+  // Number of records that a window must have before it is scanned. Larger than `count_` after too
+  // few records have passed the filter.
+  std::uint64_t target_;
+  // The longest window that had too few records, and the shortest one that had enough.
+  TimeUs too_short_ = 0;
+  std::optional<Window> enough_;
+  std::deque<Place> ring_;
+};
 
 }  // namespace lignum::net

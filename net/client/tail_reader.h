@@ -13,11 +13,9 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/backoff.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
-#include "net/client/tail_last.h"
 #include "net/client/tail_merge.h"
 #include "net/client/tail_shard.h"
 #include "net/proto/client.pb.h"

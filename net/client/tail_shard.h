@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "net/client/backoff.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"

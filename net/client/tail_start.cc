@@ -13,7 +13,6 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
-#include "net/client/tail_last.h"
 #include "net/client/tail_merge.h"
 #include "net/client/tail_reader.h"
 #include "net/client/tail_shard.h"

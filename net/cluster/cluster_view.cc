@@ -3,11 +3,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <limits>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -15,6 +19,7 @@
 
 #include "net/client/client.h"
 #include "net/text/quantity_text.h"
+#include "raft/base/error.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -207,6 +212,123 @@ std::optional<int> percent_rebuilt(const NodeView& node, const std::vector<NodeV
 std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& groups) {
   return static_cast<std::size_t>(std::ranges::count_if(
       groups, [&](const GroupView& group) { return group.leader == node.member.node; }));
+}
+
+namespace {
+
+// A node that answers at all does so at once.
+constexpr std::chrono::milliseconds kAnswerWithin{2'000};
+
+ClientOptions options_for(std::vector<std::string> endpoints, const ClientOptions& access) {
+  return {.endpoints = std::move(endpoints),
+          .login = access.login,
+          .token = access.token,
+          .insecure = access.insecure,
+          .name = access.name,
+          .connect_timeout = kAnswerWithin,
+          .request_timeout = kAnswerWithin};
+}
+
+}  // namespace
+
+Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions& access) {
+  if (member.address.empty()) return fail(Errc::kUnavailable, "it has not been heard of yet");
+  ClientOptions options = options_for({member.address}, access);
+  options.only_endpoints = true;
+  TRY_ASSIGN(client, Client::connect(std::move(options)));
+  TRY_ASSIGN(stat, client->stat());
+  if (stat.node != member.node) {
+    return fail(Errc::kNotFound, fmt::format("node {} answers there", stat.node.value()));
+  }
+  return MemberClient{.client = std::move(client), .stat = std::move(stat)};
+}
+
+Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>& members,
+                                               const ClientOptions& access,
+                                               std::chrono::milliseconds request_timeout) {
+  std::vector<std::string> endpoints;
+  for (const ClusterMember& member : members) {
+    if (!member.address.empty()) endpoints.push_back(member.address);
+  }
+  ClientOptions options = options_for(std::move(endpoints), access);
+  options.request_timeout = request_timeout;
+  return Client::connect(std::move(options));
+}
+
+std::vector<NodeView> ask_all(const std::vector<ClusterMember>& members,
+                              const ClientOptions& access) {
+  std::vector<NodeView> nodes;
+  for (const ClusterMember& member : members) {
+    auto node = connect_to(member, access);
+    nodes.push_back(
+        {.member = member,
+         .stat = node ? Result<NodeStat>(std::move(node->stat)) : std::unexpected(node.error())});
+  }
+  return nodes;
+}
+
+namespace json = boost::json;
+
+namespace {
+
+json::object json_backup(const NodeBackupStat& backup) {
+  return {{"to", backup.to},
+          {"every_ms", backup.every.count()},
+          {"exists", backup.exists},
+          {"age_ms", backup.age.count()},
+          {"missing", backup.missing},
+          {"trouble", backup.trouble},
+          {"progress", backup.progress}};
+}
+
+}  // namespace
+
+json::object json_cluster(const std::vector<NodeView>& nodes,
+                          const std::vector<GroupView>& groups) {
+  json::array rows;
+  for (const NodeView& node : nodes) {
+    json::object row;
+    row["node"] = node.member.node.value();
+    row["address"] = node.member.address;
+    row["zone"] = node.member.zone;
+    row["draining"] = node.member.draining;
+    row["answers"] = node.stat.has_value();
+    if (node.stat) {
+      row["groups"] = groups_held(node);
+      row["leads"] = groups_led(node, groups);
+      row["behind"] = entries_behind(node, nodes);
+      if (const auto percent = percent_rebuilt(node, nodes)) row["percent_rebuilt"] = *percent;
+      row["disk_free_bytes"] = node.stat->disk_free_bytes;
+      row["disk_full"] = node.stat->disk_full;
+      if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = ahead->count() / 1000;
+      row["insecure"] = node.stat->insecure;
+      row["connections_without_login"] = node.stat->connections_without_login;
+      row["uptime_ms"] = node.stat->uptime.count();
+      row["version"] = node.stat->version;
+      if (const NodeBackupStat* const backup = backup_of(node))
+        row["backup"] = json_backup(*backup);
+    } else {
+      row["error"] = node.stat.error().message();
+    }
+    rows.push_back(std::move(row));
+  }
+  json::array group_rows;
+  for (const GroupView& group : groups) {
+    json::object row;
+    row["group"] = group.group.value();
+    if (group.leader) row["leader"] = group.leader->value();
+    if (group.starting) row["starting"] = true;
+    row["voters"] = group.voters;
+    row["answering"] = group.answering;
+    group_rows.push_back(std::move(row));
+  }
+  json::object out;
+  out["can_lose"] = spare_nodes(groups);
+  if (const NodeBackupStat* const backup = newest_backup(nodes))
+    out["backup"] = json_backup(*backup);
+  out["nodes"] = std::move(rows);
+  out["groups"] = std::move(group_rows);
+  return out;
 }
 
 }  // namespace lignum

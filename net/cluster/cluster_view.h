@@ -1,9 +1,12 @@
 #pragma once
 
-// What the nodes of a cluster say about themselves, taken together. Pure.
+// The state of all nodes taken together: how it is asked for, what it means, and its JSON.
 
+#include <boost/json/object.hpp>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -13,6 +16,8 @@
 #include "raft/base/types.h"
 
 namespace lignum {
+
+// What the nodes of a cluster say about themselves, taken together. Pure.
 
 struct NodeView {
   ClusterMember member;
@@ -67,5 +72,33 @@ struct GroupView {
 // if it does not.
 [[nodiscard]] std::optional<int> percent_rebuilt(const NodeView& node,
                                                  const std::vector<NodeView>& all);
+
+// A connection to one node of the cluster. No other node ever answers its requests.
+struct MemberClient {
+  std::unique_ptr<Client> client;
+  NodeStat stat;
+};
+
+// `access` is what a client of the cluster has: name, login, token and insecure are taken from it.
+
+// Connects to a node and asks for its state; blocks for a few seconds at most. The error says why
+// there is no answer; it is kNotFound if another node answers at the address.
+[[nodiscard]] Result<MemberClient> connect_to(const ClusterMember& member,
+                                              const ClientOptions& access);
+
+// Connects to any of the nodes. Clients that stay connected do not learn of a node that joins one
+// which was alone. Its requests end after `request_timeout`.
+[[nodiscard]] Result<std::unique_ptr<Client>> connect_to_any(
+    const std::vector<ClusterMember>& members, const ClientOptions& access,
+    std::chrono::milliseconds request_timeout);
+
+// Asks each node for its state, one after the other.
+[[nodiscard]] std::vector<NodeView> ask_all(const std::vector<ClusterMember>& members,
+                                            const ClientOptions& access);
+
+// The state of the cluster as a JSON object. docs/cli.md describes the members.
+
+[[nodiscard]] boost::json::object json_cluster(const std::vector<NodeView>& nodes,
+                                               const std::vector<GroupView>& groups);
 
 }  // namespace lignum

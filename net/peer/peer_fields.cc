@@ -11,7 +11,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/log/log_mark.h"
 
 namespace lignum::net {

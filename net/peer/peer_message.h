@@ -3,29 +3,154 @@
 // The messages that nodes exchange, as plain values. All but NodeNews are about a group.
 // net/peer/raft_codec.h encodes them.
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <variant>
+#include <vector>
 
-#include "net/peer/key_use.h"
-#include "net/peer/member_messages.h"
-#include "net/peer/node_news.h"
 #include "net/peer/repair_messages.h"
-#include "net/peer/size_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
 
 namespace lignum::net {
 
+// A node tells the leader of group 0 that a user's key was used. At most once an hour for each key,
+// because the leader then records it for all nodes. net/peer/raft_codec.h encodes it.
+struct KeyUse {
+  ReplicaId from;
+  ReplicaId to;
+  std::string user;
+  std::uint32_t number = 0;
+};
+
+// How a replica learns that its group has removed it: it may have missed the entry that says so.
+//
+// Its node asks once the catalogue wants the replica elsewhere. Only a leader replies, and only if
+// the committed members are without the one that asks. Then the files of the replica can be
+// deleted. net/peer/raft_codec.h encodes the messages.
+
+struct LeaveRequest {
+  ReplicaId from;
+  ReplicaId to;
+};
+
+struct LeaveReply {
+  ReplicaId from;
+  ReplicaId to;
+};
+
+// The address that a node had at one of its starts. The one of its latest start is right.
+struct KnownAddress {
+  NodeId node;
+  // host:port
+  std::string address;
+  // See NodeRoute::start.
+  std::uint64_t start = 0;
+  friend bool operator==(const KnownAddress&, const KnownAddress&) = default;
+};
+
+// One reading of the sender's clocks, and the receiver's last reading sent back to it. Together
+// they tell the receiver how far the clocks are apart, and how long the messages took.
+struct ClockReading {
+  TimeUs wall_us = 0;
+  std::int64_t monotonic_us = 0;
+  // `monotonic_us` of the receiver's last reading; empty if there was none.
+  std::optional<std::int64_t> echo_us;
+  // How long ago that reading arrived.
+  std::int64_t held_us = 0;
+  friend bool operator==(const ClockReading&, const ClockReading&) = default;
+};
+
+struct NodeNews {
+  static constexpr std::size_t kAddressesMax = 10'000;
+
+  ReplicaId from;
+  // Without the incarnation.
+  ReplicaId to;
+  ClockReading clock;
+  // Of all addresses that the sender knows. If the receiver has others, the two exchange them.
+  std::uint64_t addresses_hash = 0;
+  // Only if the receiver may lack some of them.
+  std::vector<KnownAddress> addresses;
+};
+
+// How the nodes keep a stream within its limit in bytes, though its shards lie in groups with
+// different leaders.
+//
+//     leader of a data group ── SizeReport: the sizes of its shards ──► leader of group 0
+//                            ◄── SizeCuts: what to delete from each ──
+//
+// Both messages are sent again until their effect is seen, so they may be lost.
+// net/peer/raft_codec.h encodes them.
+
+// A run of consecutive whole batches.
+struct OldPiece {
+  TimeUs last = 0;  // append time of the last batch
+  std::uint64_t bytes = 0;
+  bool one_batch = false;
+  friend bool operator==(const OldPiece&, const OldPiece&) = default;
+};
+// Largest number of pieces for one shard.
+inline constexpr std::size_t kOldPiecesMax = 64;
+
+struct ShardSize {
+  std::uint64_t bytes = 0;
+  // The oldest records, oldest first.
+  std::vector<OldPiece> oldest;
+  friend bool operator==(const ShardSize&, const ShardSize&) = default;
+};
+
+// The records of a shard up to this append time are deleted, or will be.
+struct ShardCut {
+  ShardNumber shard;
+  TimeUs up_to = 0;
+  friend bool operator==(const ShardCut&, const ShardCut&) = default;
+};
+
+struct SizeReport {
+  struct Shard {
+    ShardKey key;
+    // The records up to this time are not counted any more; 0 if there was no cut.
+    TimeUs cut = 0;
+    ShardSize size;
+    friend bool operator==(const Shard&, const Shard&) = default;
+  };
+  ReplicaId from;
+  ReplicaId to;
+  std::vector<Shard> shards;
+};
+// Largest number of shards in one report. More are sent in several reports.
+inline constexpr std::size_t kSizedShardsMax = 512;
+
+// A stream that is larger than its limit.
+struct StreamExcess {
+  StreamId stream;
+  std::uint64_t limit = 0;
+  // The size of all its shards together.
+  std::uint64_t bytes = 0;
+  std::vector<ShardCut> cuts;
+  friend bool operator==(const StreamExcess&, const StreamExcess&) = default;
+};
+
+struct SizeCuts {
+  ReplicaId from;
+  ReplicaId to;
+  std::vector<StreamExcess> streams;
+};
+// Largest number of streams and cuts in one message.
+inline constexpr std::size_t kExcessMax = 16384;
+
 struct PeerMessage {
   GroupId group;
   // The incarnation of the sender's group. It identifies messages of another cluster.
   GroupIncarnation incarnation;
   // The highest stamp that the sender's node has seen in any group
-  // (server/replica/highest_stamp.h); 0 where the message does not tell.
+  // (server/replica/clocks.h); 0 where the message does not tell.
   TimeUs highest_stamp = 0;
-  // Only a leader sends it: the confirmed time of the group (server/replica/confirmed_clock.h).
+  // Only a leader sends it: the confirmed time of the group (server/replica/clocks.h).
   std::optional<std::int64_t> confirmed_us{};
   // How far the sender's wall clock is ahead of it, if that is proven.
   std::optional<std::int64_t> wall_ahead_us{};

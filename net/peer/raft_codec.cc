@@ -7,7 +7,6 @@
 #include <variant>
 #include <vector>
 
-#include "net/peer/node_news.h"
 #include "net/peer/peer_fields.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_codec.h"

@@ -20,7 +20,7 @@ namespace lignum::net {
 
 // Largest number of entries in one message. A leader stops at raft::Options::append_bytes_max,
 // where every entry counts at least kEntryOverheadBytes, so it always sends fewer (checked in
-// limits.cc).
+// call.cc).
 inline constexpr std::size_t kPeerEntriesMax = 16384;
 
 // Larger than the limits for clients: a message full of small entries has a large header.

@@ -6,11 +6,9 @@
 #include <variant>
 #include <vector>
 
-#include "net/peer/node_news.h"
 #include "net/peer/peer_fields.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
-#include "net/peer/size_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/peer.pb.h"
 #include "raft/base/check.h"

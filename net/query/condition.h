@@ -1,15 +1,18 @@
 #pragma once
 
-// What one value must be: anything, a text, a number in a range, or a match of a pattern.
+// The parts of a parsed query: conditions on fields, the numbers in them, and the tree that joins
+// them.
 
 #include <cstddef>
+#include <cstdint>
+#include <limits>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <variant>
+#include <vector>
 
-#include "net/query/number.h"
-#include "net/query/written_pair.h"
 #include "raft/base/error.h"
 
 namespace re2 {
@@ -17,6 +20,65 @@ class RE2;
 }
 
 namespace lignum::query {
+
+// A name with its value in a text, as loggers write them: id=7, id: "7" or "id":7.
+//
+// The name and the value begin and end where words do. Immutable; may be used by several threads.
+class WrittenPair {
+ public:
+  // Whether more of the value may follow: web1 is a word of web1.example.com, but not all of it.
+  enum class Extent : std::uint8_t { kWords, kWhole };
+
+  // Neither text is empty. The case has to be the same for kWhole, or if there is a capital letter.
+  WrittenPair(std::string_view name, std::string_view value, Extent extent);
+
+  [[nodiscard]] bool is_in(std::string_view text) const;
+  // An RE2 pattern for the pair, to highlight it.
+  [[nodiscard]] std::string highlight() const;
+
+ private:
+  [[nodiscard]] bool begins_value(std::string_view text) const;
+
+  std::string name_;
+  std::string value_;
+  Extent extent_;
+  // Both are in small letters then.
+  bool ignores_case_;
+};
+
+// ASCII letters, digits and '_'.
+[[nodiscard]] bool in_a_word(char c);
+// True if there is an ASCII capital letter.
+[[nodiscard]] bool has_capital(std::string_view text);
+
+// A number and its digits as they are written. Numbers that round to the same double are compared
+// by their digits. Without digits they are equal.
+struct Number {
+  double rounded = 0;
+  std::string_view digits = {};
+};
+
+// Reads a decimal number that is the whole text. Returns false for other text. The digits of the
+// number are a part of `text`.
+[[nodiscard]] bool read_number(std::string_view text, Number& number);
+
+// One end of a range.
+struct NumberBound {
+  double rounded = 0;
+  std::string digits = {};
+  // The number itself is outside of the range.
+  bool excluded = false;
+};
+
+// All numbers from `low` to `high`.
+struct NumberRange {
+  NumberBound low = {.rounded = -std::numeric_limits<double>::infinity()};
+  NumberBound high = {.rounded = std::numeric_limits<double>::infinity()};
+
+  [[nodiscard]] bool contains(const Number& number) const;
+};
+
+// What one value must be: anything, a text, a number in a range, or a match of a pattern.
 
 // Immutable; copies share the compiled pattern. May be used by several threads.
 class Condition {
@@ -65,5 +127,31 @@ class Condition {
 // Returns the pattern so that it ignores case, unless it has a capital letter. \S and the like do
 // not count.
 [[nodiscard]] std::string smart_case(std::string_view pattern);
+
+// The tree of a query: `parse` builds it, `matches` evaluates it.
+
+struct Node {
+  enum class Kind : std::uint8_t {
+    kAll,     // every child matches; true without children
+    kAny,     // at least one child matches
+    kNot,     // the only child does not match
+    kLevels,  // the record has one of these levels
+    kTime,    // the event time, in milliseconds since 1970, meets the condition
+    kText,    // the message meets it, or the value of a field
+    kField,   // a value with this name meets it
+  };
+  Kind kind = Kind::kAll;
+  std::vector<Node> children = {};
+  std::uint32_t levels = 0;  // level_bit() of each
+  std::string name = {};
+  // What is looked for, as it is written.
+  std::string value = {};
+  Condition condition = {};
+  // Of a field: decides for a record that has no value with this name. Its text may have both, as
+  // in "GET /cart?id=7".
+  std::optional<WrittenPair> written = {};
+  // Compares a whole value: several of one field mean either.
+  bool equality = false;
+};
 
 }  // namespace lignum::query

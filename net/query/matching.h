@@ -1,12 +1,16 @@
 #pragma once
 
+// Applies a query to records: which ones match, and under which value each is counted.
+
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "net/client/client.h"
-#include "net/query/node.h"
+#include "net/query/condition.h"
 #include "raft/base/payload.h"
+#include "raft/base/types.h"
 
 namespace lignum::query {
 
@@ -26,5 +30,21 @@ namespace lignum::query {
 
 // Returns the first value that the name stands for.
 [[nodiscard]] std::optional<std::string> value_of(std::string_view name, const ReadRecord& record);
+
+// Limit for Counts::other_fields.
+inline constexpr std::size_t kOtherFieldsMax = 100;
+
+// Returns the start of the interval that the time is in. Times that do not fit become the nearest
+// one that does.
+[[nodiscard]] TimeUs interval_start(TimeMs time, TimeUs interval);
+
+[[nodiscard]] RecordGroup group_of(const CountBy& by, const ReadRecord& record);
+
+// For a record without the field that is counted by: adds names of the fields that it has.
+void note_other_fields(const ReadRecord& record, Counts& counts);
+
+// Returns what an item of a tail with TailOptions::count adds to the counts: nothing for a gap. A
+// record that the node did not count is counted here.
+[[nodiscard]] Counts counts_in(const CountBy& by, const Tail::Item& item);
 
 }  // namespace lignum::query

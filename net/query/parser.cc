@@ -15,11 +15,8 @@
 #include <vector>
 
 #include "net/query/condition.h"
-#include "net/query/node.h"
-#include "net/query/number.h"
 #include "net/query/query.h"
 #include "net/query/scanner.h"
-#include "net/query/written_pair.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 

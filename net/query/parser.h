@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "net/query/node.h"
+#include "net/query/condition.h"
 #include "raft/base/error.h"
 
 namespace lignum::query {

@@ -11,8 +11,6 @@
 #include "net/client/client.h"
 #include "net/query/condition.h"
 #include "net/query/matching.h"
-#include "net/query/node.h"
-#include "net/query/number.h"
 #include "net/query/parser.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

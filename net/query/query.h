@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/query/node.h"
+#include "net/query/condition.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <utility>
 
-#include "net/query/written_pair.h"
+#include "net/query/condition.h"
 #include "raft/base/error.h"
 
 namespace lignum::query {

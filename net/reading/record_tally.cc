@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/query/counting.h"
+#include "net/query/matching.h"
 #include "net/text/quantity_text.h"
 #include "net/text/utf8.h"
 #include "raft/base/error.h"

@@ -4,17 +4,39 @@
 #include <fnmatch.h>
 
 #include <algorithm>
+#include <boost/json/object.hpp>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <vector>
 
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
-#include "net/reading/shard_name.h"
+#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 
 namespace lignum {
+
+Result<ShardName> parse_shard_name(std::string_view text) {
+  const std::size_t slash = text.find('/');
+  ShardName name{.stream = std::string(text.substr(0, slash)), .shard = std::nullopt};
+  if (slash == std::string_view::npos) return name;
+  const std::string_view digits = text.substr(slash + 1);
+  std::uint32_t number = 0;
+  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (error != std::errc{} || end != digits.data() + digits.size()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a shard; write STREAM/0, STREAM/1 ...", text));
+  }
+  name.shard = ShardNumber(number);
+  return name;
+}
 
 namespace {
 
@@ -88,6 +110,48 @@ TailStart start_after(const std::string& cursor, const ChosenStreams& streams) {
   });
   if (places->empty()) return {.kind = TailStart::Kind::kEarliest};
   return {.kind = TailStart::Kind::kCursor, .cursor = net::format_cursor(*places)};
+}
+
+std::string since_text(TimeUs time) {
+  return fmt::format("_time:>=@{}.{:06}", time / 1'000'000, time % 1'000'000);
+}
+
+std::string until_text(TimeUs time) {
+  return fmt::format("_time:<@{}.{:06}", time / 1'000'000, time % 1'000'000);
+}
+
+TimeUs first_append_of(TimeUs event) {
+  constexpr TimeUs kClockAheadMax = TimeUs{3600} * 1'000'000;
+  return std::max<TimeUs>(0, event - kClockAheadMax);
+}
+
+namespace json = boost::json;
+
+json::object json_stream(const StreamDescription& stream) {
+  json::object out;
+  out["name"] = stream.name;
+  out["id"] = stream.id.value();
+  out["shards"] = stream.shards.size();
+  if (stream.retention) out["retention_ms"] = stream.retention->count();
+  if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
+  out["created"] = rfc3339(stream.created, Zone::kUtc);
+  return out;
+}
+
+json::object json_shard(const StreamDescription::Shard& shard) {
+  json::object out;
+  out["shard"] = shard.number.value();
+  out["group"] = shard.group.value();
+  if (shard.unavailable) {
+    out["unavailable"] = shard.unavailable->describe();
+    return out;
+  }
+  out["start"] = shard.start.value();
+  out["next"] = shard.next.value();
+  out["bytes"] = shard.bytes;
+  if (shard.last_append != 0) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
+  out["producers"] = shard.producers;
+  return out;
 }
 
 }  // namespace lignum

@@ -1,8 +1,10 @@
 #pragma once
 
-// The streams that a command line names.
+// Streams as people name and see them: names of shards, patterns, ranges of time, and JSON.
 
+#include <boost/json/object.hpp>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -12,6 +14,15 @@
 #include "raft/base/types.h"
 
 namespace lignum {
+
+// Parses STREAM or STREAM/SHARD.
+
+struct ShardName {
+  std::string stream;
+  std::optional<ShardNumber> shard;
+};
+
+[[nodiscard]] Result<ShardName> parse_shard_name(std::string_view text);
 
 // True if `pattern`, such as 'app-*', matches the whole name. A name matches itself.
 [[nodiscard]] bool matches_pattern(const std::string& pattern, const std::string& name);
@@ -34,5 +45,19 @@ using ChosenStreams = std::map<std::string, StreamId>;
 // Returns the start of a tail of `streams` that continues after `cursor`, which may be empty. Other
 // streams in the cursor are left out. Streams that it does not name are read from their beginning.
 [[nodiscard]] TailStart start_after(const std::string& cursor, const ChosenStreams& streams);
+
+// Parts of a query: records whose own time is at or after, or before, this time.
+[[nodiscard]] std::string since_text(TimeUs time);
+[[nodiscard]] std::string until_text(TimeUs time);
+
+// Records that happened at or after `event` were appended at or after this time. A clock may have
+// been up to an hour ahead.
+[[nodiscard]] TimeUs first_append_of(TimeUs event);
+
+// Streams and their shards as JSON objects. docs/cli.md describes the members.
+
+[[nodiscard]] boost::json::object json_stream(const StreamDescription& stream);
+// A shard as describe_stream() returns it.
+[[nodiscard]] boost::json::object json_shard(const StreamDescription::Shard& shard);
 
 }  // namespace lignum

@@ -1,7 +1,8 @@
 #pragma once
 
-// The level names and level numbers of other loggers. Pure.
+// Finds the level of a record: in a word or number, and in a line of text.
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string_view>
@@ -28,5 +29,20 @@ inline constexpr std::string_view kScaleNames = "pino, python, syslog or otel";
 [[nodiscard]] std::optional<LevelScale> scale_from_name(std::string_view name);
 // Nothing for a number that the scale does not have.
 [[nodiscard]] std::optional<Level> level_from_number(int number, LevelScale scale);
+
+// `rest`: what follows the time of a line. Before the level there may be a thread, a process, the
+// name of a logger and the like, but no words of a sentence:
+//   [main] INFO  c.e.App - text       - root - WARNING - text       [error] 1234#0: text
+//   [1234] ada@shop ERROR:  text      |core: info: text
+// `has_fraction`: the time has one. Then a logger wrote it, and a level may be in small letters.
+[[nodiscard]] std::optional<Level> level_after_time(std::string_view rest, bool has_fraction);
+
+struct LeadingLevel {
+  Level level = Level::kInfo;
+  // Bytes of the line up to the end of the level.
+  std::size_t length = 0;
+};
+// The level that a line without a time begins with: "ERROR text", "error: text" or "[error] text".
+[[nodiscard]] std::optional<LeadingLevel> leading_level(std::string_view line);
 
 }  // namespace lignum::records

@@ -15,9 +15,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/records/colors.h"
 #include "net/records/json_members.h"
 #include "net/records/level_words.h"
+#include "net/records/text_line.h"
 #include "net/records/time_text.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"

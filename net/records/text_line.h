@@ -6,6 +6,7 @@
 // such as ERROR in the middle of a sentence is no level. So a line may have neither.
 
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "net/records/member_roles.h"
@@ -13,6 +14,12 @@
 #include "storage/format/level.h"
 
 namespace lignum::records {
+
+// `text` without the sequences that set colours and fonts on a terminal (ESC [ ... m). Others stay.
+[[nodiscard]] std::string without_colors(std::string_view text);
+[[nodiscard]] inline bool may_have_colors(std::string_view text) {
+  return text.find("\x1b[") != std::string_view::npos;
+}
 
 struct LineFacts {
   std::optional<Level> level;

@@ -1,5 +1,24 @@
 #pragma once
 
+// The two hashes of routing: from a key to a shard, and from a shard to a group.
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+// Maps a record's key to a shard with the function of Kafka's default partitioner, so that native
+// and Kafka producers send equal keys to the same shard. Pure functions.
+
+[[nodiscard]] std::int32_t murmur2(Bytes key);
+
+// Returns (murmur2(key) & 0x7fffffff) % shards. `shards` must not be 0.
+[[nodiscard]] ShardNumber shard_of_key(Bytes key, std::uint32_t shards);
+
 // The consistent-hash ring, which proposes a group for each shard.
 //
 // Every group has kVirtualNodes points on a ring of 64-bit numbers. A shard belongs to the group of
@@ -9,14 +28,6 @@
 //
 // Points: XXH3-64 over "ring", group number u32, virtual node u32. Shards: XXH3-64 over "shrd",
 // stream id u64, shard u32 (little-endian). kRingVersion must change whenever this does.
-
-#include <cstddef>
-#include <cstdint>
-#include <vector>
-
-#include "raft/base/types.h"
-
-namespace lignum::net {
 
 inline constexpr std::uint32_t kRingVersion = 1;
 

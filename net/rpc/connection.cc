@@ -19,7 +19,6 @@
 #include <span>
 #include <utility>
 
-#include "net/wire/connection_counters.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"

@@ -11,7 +11,6 @@
 #include <optional>
 #include <vector>
 
-#include "net/wire/connection_counters.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
 

@@ -21,6 +21,7 @@
 #include <exception>
 #include <expected>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,14 +29,180 @@
 #include <utility>
 #include <vector>
 
-#include "net/rpc/connection_census.h"
-#include "net/rpc/listener_lane.h"
-#include "net/wire/connection_counters.h"
+#include "net/rpc/connection.h"
+#include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 
 namespace lignum::net {
+
+ConnectionCensus::Admission ConnectionCensus::admit(const std::string& address, bool local) {
+  const MutexLock lock(mutex_);
+  std::size_t& same_address = per_address_[address];
+  const bool fits = total_ - trials_.size() < caps_.connections_max &&
+                    (local || same_address < caps_.connections_per_address_max);
+  ++total_;
+  ++same_address;
+  return fits ? Admission::kAdmitted : Admission::kOnTrial;
+}
+
+void ConnectionCensus::begin_trial(std::uint64_t connection, std::function<void()> end) {
+  std::function<void()> oldest;
+  {
+    const MutexLock lock(mutex_);
+    trials_.emplace(connection, std::move(end));
+    if (trials_.size() <= caps_.trials_max) return;
+    oldest = std::move(trials_.begin()->second);
+    trials_.erase(trials_.begin());
+  }
+  oldest();
+}
+
+void ConnectionCensus::leave(std::uint64_t connection, const std::string& address) {
+  const MutexLock lock(mutex_);
+  trials_.erase(connection);
+  const auto found = per_address_.find(address);
+  CHECK(found != per_address_.end() && total_ > 0);
+  if (--found->second == 0) per_address_.erase(found);
+  if (--total_ == 0) empty_.notify_all();
+}
+
+bool ConnectionCensus::wait_empty(std::chrono::milliseconds deadline) {
+  const auto end = std::chrono::steady_clock::now() + deadline;
+  const MutexLock lock(mutex_);
+  while (total_ > 0) {
+    if (!empty_.wait_until(mutex_, end)) return total_ == 0;
+  }
+  return true;
+}
+
+namespace {
+
+// The connections of one listener on one lane.
+//
+// Owned by Listener and by its own posted tasks. One timer serves all connections: at each tick
+// every session checks its deadlines. Without connections the timer stops. All methods except the
+// constructor are called on the lane.
+class ListenerLane : public std::enable_shared_from_this<ListenerLane> {
+ public:
+  // Shared by all lanes of a listener, and outlives them.
+  struct Shared {
+    Shared(SessionFactory sessions, ConnectionCensus::Caps caps,
+           std::chrono::milliseconds between_ticks)
+        : make_session(std::move(sessions)), census(caps), tick(between_ticks) {}
+
+    const SessionFactory make_session;
+    ConnectionCensus census;
+    ConnectionCounters counters;
+    const std::chrono::milliseconds tick;
+  };
+
+  ListenerLane(boost::asio::io_context& context, std::shared_ptr<Shared> shared)
+      : context_(context), shared_(std::move(shared)), timer_(context) {}
+
+  [[nodiscard]] boost::asio::io_context& context() { return context_; }
+
+  // Adds a connection that the census has admitted. Calls leave() of the census when it is closed.
+  void add(boost::asio::ip::tcp::socket socket, ConnectionFacts facts, std::string address);
+  void drain();
+  void close();
+
+ private:
+  struct Entry {
+    std::shared_ptr<Connection> connection;
+    std::string address;
+  };
+
+  static boost::asio::awaitable<void> run_ticking(std::shared_ptr<ListenerLane> self);
+  void forget(std::uint64_t id);
+
+  boost::asio::io_context& context_;
+  const std::shared_ptr<Shared> shared_;
+  boost::asio::steady_timer timer_;
+  bool ticking_ = false;
+  bool closed_ = false;
+  bool draining_ = false;
+  std::map<std::uint64_t, Entry> connections_;
+};
+
+namespace asio = boost::asio;
+
+Moment read_clock() {
+  return std::chrono::duration_cast<std::chrono::microseconds>(
+             std::chrono::steady_clock::now().time_since_epoch())
+      .count();
+}
+
+void ListenerLane::add(asio::ip::tcp::socket socket, ConnectionFacts facts, std::string address) {
+  if (closed_) {
+    shared_->census.leave(facts.connection, address);
+    return;
+  }
+  const std::uint64_t id = facts.connection;
+  const bool on_trial = facts.on_trial;
+  // Posted, because a connection may close in the midst of a walk over all of them.
+  auto forget = [weak = weak_from_this(), id] {
+    const auto self = weak.lock();
+    if (!self) return;
+    asio::post(self->context_, [self, id] { self->forget(id); });
+  };
+  auto connection =
+      std::make_shared<Connection>(std::move(socket), std::move(facts), shared_->make_session,
+                                   shared_->counters, std::move(forget));
+  connections_.emplace(id, Entry{.connection = connection, .address = std::move(address)});
+  shared_->counters.connections_open.fetch_add(1);
+  connection->start();
+  if (on_trial) {
+    shared_->census.begin_trial(id, [self = weak_from_this(), weak = std::weak_ptr(connection)] {
+      const auto lane = self.lock();
+      if (!lane) return;
+      asio::post(lane->context_, [weak] {
+        if (const auto tried = weak.lock()) tried->end_trial();
+      });
+    });
+  }
+  connection->on_tick(read_clock());
+  if (draining_) connection->drain();
+  if (!std::exchange(ticking_, true)) {
+    asio::co_spawn(context_, run_ticking(shared_from_this()),
+                   [](const std::exception_ptr& thrown) { CHECK(thrown == nullptr); });
+  }
+}
+
+void ListenerLane::forget(std::uint64_t id) {
+  const auto found = connections_.find(id);
+  CHECK(found != connections_.end());
+  const std::string address = std::move(found->second.address);
+  connections_.erase(found);
+  shared_->counters.connections_open.fetch_sub(1);
+  if (connections_.empty()) timer_.cancel();
+  // Last: whoever waits for it may then stop the lanes.
+  shared_->census.leave(id, address);
+}
+
+void ListenerLane::drain() {
+  draining_ = true;
+  for (const auto& [id, entry] : connections_) entry.connection->drain();
+}
+
+void ListenerLane::close() {
+  closed_ = true;
+  for (const auto& [id, entry] : connections_) entry.connection->close();
+}
+
+asio::awaitable<void> ListenerLane::run_ticking(std::shared_ptr<ListenerLane> self) {
+  while (!self->connections_.empty()) {
+    self->timer_.expires_after(self->shared_->tick);
+    co_await self->timer_.async_wait(asio::as_tuple(asio::use_awaitable));
+    const Moment now = read_clock();
+    for (const auto& [id, entry] : self->connections_) entry.connection->on_tick(now);
+  }
+  self->ticking_ = false;
+}
+
+}  // namespace
 
 namespace asio = boost::asio;
 using asio::ip::tcp;

@@ -12,7 +12,6 @@
 #include "net/rpc/listener.h"
 #include "net/wire/door.h"
 #include "net/wire/moment.h"
-#include "net/wire/request_handler.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"

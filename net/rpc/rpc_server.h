@@ -10,8 +10,6 @@
 
 #include "net/rpc/listener.h"
 #include "net/tls/tls_server.h"
-#include "net/wire/connection_counters.h"  // IWYU pragma: export
-#include "net/wire/request_handler.h"      // IWYU pragma: export
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"

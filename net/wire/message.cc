@@ -18,7 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 
 namespace lignum::net {
 

@@ -25,6 +25,11 @@ class MessageLite;
 
 namespace lignum::net {
 
+// The version of the wire protocol (docs/wire_protocol.md). The client sends it in its hello, and
+// the server refuses other versions.
+
+inline constexpr std::uint32_t kProtocolVersion = 1;
+
 inline constexpr std::uint32_t kMessageMagic = 0x4D4E474C;  // "LGNM"
 inline constexpr std::uint8_t kMessageVersion = 1;
 inline constexpr std::size_t kPrefixBytes = 20;

@@ -1,21 +1,116 @@
 #pragma once
 
+// The server's end of a client's connection: it passes requests to a handler and collects the
+// replies, which may come from any thread.
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <span>
+#include <string>
+#include <vector>
 
-#include "net/wire/memory_budget.h"
+#include "net/proto/client.pb.h"
+#include "net/tls/login.h"
 #include "net/wire/moment.h"
-#include "net/wire/reply_box.h"
-#include "net/wire/request_handler.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {
+
+// The replies of one connection that wait until its lane collects them.
+//
+// Shared by the connection and its outstanding requests. It holds at most one reply for each of
+// them, so the session's outstanding_max limits its size. Several replies wake the lane only once.
+// After close() replies are dropped, so a request may outlive the connection and the lanes.
+class ReplyBox {
+ public:
+  struct Answer {
+    std::uint64_t id = 0;
+    wire::Response response;
+    std::vector<Payload> payload;
+  };
+
+  // `wake` must make the lane call collect() soon. It is called from any thread, while the lock of
+  // the box is held.
+  explicit ReplyBox(std::move_only_function<void()> wake) : wake_(std::move(wake)) {}
+
+  // May be called from any thread.
+  void put(Answer answer) EXCLUDES(mutex_);
+
+  // The other methods are called on the lane only. After hold(), put() does not wake the lane,
+  // because the lane will call collect() anyway. After collect(), it does again.
+  void hold() EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<Answer> collect() EXCLUDES(mutex_);
+  void close() EXCLUDES(mutex_);
+
+ private:
+  Mutex mutex_;
+  std::vector<Answer> answers_ GUARDED_BY(mutex_);
+  bool awake_ GUARDED_BY(mutex_) = false;
+  // Empty once closed.
+  std::move_only_function<void()> wake_ GUARDED_BY(mutex_);
+};
+
+// The function object in a Reply. If it is destroyed without a call, it replies kInternal.
+class PendingReply {
+ public:
+  PendingReply(std::shared_ptr<ReplyBox> box, std::uint64_t id) : box_(std::move(box)), id_(id) {}
+  PendingReply(PendingReply&&) noexcept = default;
+  PendingReply& operator=(PendingReply&&) = delete;
+  PendingReply(const PendingReply&) = delete;
+  PendingReply& operator=(const PendingReply&) = delete;
+  ~PendingReply();
+
+  // At most once.
+  void operator()(wire::Response response, std::vector<Payload> payload);
+
+ private:
+  std::shared_ptr<ReplyBox> box_;
+  std::uint64_t id_;
+};
+
+// The origin of a request. Cheap to copy; may outlive the connection.
+struct RequestContext {
+  std::uint64_t connection = 0;
+  // host:port
+  std::string peer;
+  // See ConnectionFacts.
+  bool local = false;
+  bool encrypted = false;
+  bool has_token = false;
+  // The client's name from its hello.
+  std::string client;
+  // From its hello; null without one.
+  std::shared_ptr<const Login> login;
+  // It asks for others: each request says for whom.
+  bool acts_for_others = false;
+  std::size_t lane = 0;
+  // Becomes true when the connection closes: work for it may be dropped.
+  std::shared_ptr<const std::atomic<bool>> closed;
+};
+
+// Sends the reply to one request. Called at most once, from any thread. If it is destroyed without
+// a call, the client gets kInternal, so no client waits for ever.
+using Reply = std::move_only_function<void(wire::Response, std::vector<Payload>)>;
+
+class RequestHandler {
+ public:
+  virtual ~RequestHandler() = default;
+  // Decides whether the client of a new connection is let in. A failure in the response ends the
+  // connection; otherwise the response is ignored. Called on the connection's lane, once, before
+  // any request. Must not block or throw.
+  virtual void greet(const RequestContext& /*context*/, Reply reply) {
+    reply(wire::Response(), {});
+  }
+  // Called on the connection's lane. Must not block or throw.
+  virtual void handle(const RequestContext& context, wire::Request request, Payload payload,
+                      Reply reply) = 0;
+};
 
 // The server's session with a client: decodes requests, passes them to a RequestHandler, and sends
 // the replies. Replies may come from any thread and in any order.

@@ -11,10 +11,8 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/memory_budget.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
-#include "net/wire/protocol_version.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

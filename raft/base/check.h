@@ -7,6 +7,16 @@
 
 namespace lignum {
 
+// Writes `text`, which consists of whole lines. It must return soon even if nobody reads the
+// output, because the process ends only afterwards. Called from any thread.
+using LastWordsWriter = void (*)(std::string_view text);
+
+// The default writes to stderr and waits as long as that takes. That suits a command-line tool; a
+// server sets a writer that does not block.
+void set_last_words_writer(LastWordsWriter writer);
+
+void say_last_words(std::string_view text);
+
 // Prints "CHECK failed: <expression> at file:line (function)" to stderr and aborts.
 [[noreturn]] void check_failed(std::string_view expression,
                                std::source_location where = std::source_location::current());
@@ -19,14 +29,18 @@ namespace lignum {
 }  // namespace lignum
 
 #ifdef LIGNUM_COVERAGE
+
 namespace lignum {
+
 // A function, not a branch at each CHECK: no passing run takes the failing side, so each would
 // count as uncovered.
 constexpr void check_holds(bool condition, std::string_view expression,
                            std::source_location where = std::source_location::current()) {
   if (!condition) check_failed(expression, where);
 }
+
 }  // namespace lignum
+
 #define CHECK(condition) ::lignum::check_holds(static_cast<bool>(condition), #condition)
 #else
 #define CHECK(condition) ((condition) ? static_cast<void>(0) : ::lignum::check_failed(#condition))

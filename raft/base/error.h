@@ -104,3 +104,14 @@ using Result = std::expected<T, Error>;
   }                                                               \
   auto variable = std::move(*variable##_result)
 // NOLINTEND(bugprone-macro-parentheses)
+
+namespace lignum {
+
+// True if the system was short of something: room, descriptors, memory. Nothing is damaged or lost,
+// and the same call can succeed later.
+[[nodiscard]] inline bool is_shortage(const Error& error) {
+  return error.code() == Errc::kNoSpace || error.code() == Errc::kTooManyFiles ||
+         error.code() == Errc::kOverloaded;
+}
+
+}  // namespace lignum

@@ -10,8 +10,8 @@
 #include <fmt/format.h>
 #include "net/tls/login.h"
 #include "raft/base/error.h"
-#include "server/caller.h"
-#include "server/meta/stream_name.h"
+#include "server/access/caller.h"
+#include "server/meta/stream_settings.h"
 
 namespace lignum::server {
 

@@ -15,7 +15,7 @@
 #include "net/tls/login.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 
 namespace lignum::server {
 

@@ -30,7 +30,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
-#include "server/http/inner_clients.h"
+#include "server/http/user_client.h"
 #include "server/logging.h"
 #include "server/options.h"
 #include "server/service/dispatch.h"

@@ -19,7 +19,7 @@
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "storage/format/file.h"
 #include "storage/node/identity_file.h"
 

@@ -30,7 +30,7 @@
 #include "raft/base/types.h"
 #include "server/backup/restore.h"
 #include "server/command_line.h"
-#include "server/token_file.h"
+#include "server/process/credentials.h"
 #include "storage/format/data_layout.h"
 #include "storage/format/file.h"
 #include "storage/node/identity_file.h"

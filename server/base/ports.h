@@ -38,9 +38,9 @@ enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };
 // nodes, the operator.
 //
 // A replica is deterministic: the same calls and results give the same behaviour.
-// server/lane_ports.h implements the ports with Asio and thread pools; tests and simulations use a
-// queue of events. A replica does not own its ports. Methods are called from the replica's lane
-// unless they say otherwise; all callbacks run on that lane.
+// server/process/lane_ports.h implements the ports with Asio and thread pools; tests and
+// simulations use a queue of events. A replica does not own its ports. Methods are called from the
+// replica's lane unless they say otherwise; all callbacks run on that lane.
 class Ports {
  public:
   virtual ~Ports() = default;

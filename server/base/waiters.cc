@@ -3,14 +3,18 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <expected>
 #include <limits>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "raft/base/check.h"
+#include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
+#include "raft/output.h"
 
 namespace lignum::server {
 
@@ -69,6 +73,117 @@ void Waiters::expire(std::int64_t monotonic_us) {
 std::optional<std::int64_t> Waiters::earliest_deadline() const {
   if (waiters_.empty()) return std::nullopt;
   return earliest_;
+}
+
+void ReadWaiters::add(std::uint64_t id, std::int64_t deadline_monotonic_us, Callback callback) {
+  CHECK(!full());
+  earliest_ = std::min(earliest_, deadline_monotonic_us);
+  const bool fresh =
+      asked_.emplace(id, Waiter{.deadline = deadline_monotonic_us, .callback = std::move(callback)})
+          .second;
+  CHECK(fresh);
+}
+
+void ReadWaiters::answer(const raft::ReadReady& read, Index applied) {
+  const auto found = asked_.find(read.id);
+  // It may have expired.
+  if (found == asked_.end()) return;
+  Waiter waiter = std::move(found->second);
+  asked_.erase(found);
+  if (!read.index) {
+    waiter.callback(fail(Errc::kNotLeader, "leadership of the group changed"));
+  } else if (*read.index <= applied || mutant(Mutant::kReadBeforeApplied)) {
+    waiter.callback({});
+  } else {
+    ready_.emplace(*read.index, std::move(waiter));
+  }
+}
+
+void ReadWaiters::applied(Index index) {
+  // Taken out first: a callback may add a waiter.
+  while (!ready_.empty() && ready_.begin()->first <= index) {
+    Waiter waiter = std::move(ready_.begin()->second);
+    ready_.erase(ready_.begin());
+    waiter.callback({});
+  }
+}
+
+void ReadWaiters::expire(std::int64_t monotonic_us) {
+  if (monotonic_us < earliest_) return;
+  earliest_ = std::numeric_limits<std::int64_t>::max();
+  std::vector<Waiter> late;
+  const auto take_late = [&](auto& waiters) {
+    for (auto at = waiters.begin(); at != waiters.end();) {
+      if (at->second.deadline > monotonic_us) {
+        earliest_ = std::min(earliest_, at->second.deadline);
+        ++at;
+      } else {
+        late.push_back(std::move(at->second));
+        at = waiters.erase(at);
+      }
+    }
+  };
+  take_late(asked_);
+  take_late(ready_);
+  for (Waiter& waiter : late) {
+    waiter.callback(fail(Errc::kTimeout, "no majority confirmed the leader in time"));
+  }
+}
+
+void ReadWaiters::fail_all(const Error& error) {
+  auto asked = std::exchange(asked_, {});
+  auto ready = std::exchange(ready_, {});
+  for (auto& [id, waiter] : asked) waiter.callback(std::unexpected(error));
+  for (auto& [index, waiter] : ready) waiter.callback(std::unexpected(error));
+}
+
+std::optional<std::int64_t> ReadWaiters::earliest_deadline() const {
+  if (asked_.empty() && ready_.empty()) return std::nullopt;
+  return earliest_;
+}
+
+namespace {
+
+// A callback may add a waiter.
+template <class Ends>
+void end_if(std::vector<EpochWaiters::Waiter>& waiters, const Ends& ends) {
+  for (EpochWaiters::Waiter& each : std::exchange(waiters, {})) {
+    if (ends(each)) {
+      each.callback({});
+    } else {
+      waiters.push_back(std::move(each));
+    }
+  }
+}
+
+}  // namespace
+
+void EpochWaiters::add(Waiter waiter) {
+  if (stopped_) return waiter.callback({});
+  std::erase_if(waiters_, [](const Waiter& each) { return each.closed && *each.closed; });
+  if (waiters_.size() >= kEpochWaitersMax) {
+    return waiter.callback(fail(Errc::kOverloaded, "too many clients watch the cluster here"));
+  }
+  waiters_.push_back(std::move(waiter));
+}
+
+void EpochWaiters::reached(Epoch epoch) {
+  end_if(waiters_, [epoch](const Waiter& each) { return each.above < epoch; });
+}
+
+void EpochWaiters::expire(std::int64_t monotonic_us) {
+  end_if(waiters_, [=](const Waiter& each) { return each.deadline_monotonic_us <= monotonic_us; });
+}
+
+void EpochWaiters::stop() {
+  stopped_ = true;
+  end_if(waiters_, [](const Waiter& /*each*/) { return true; });
+}
+
+std::optional<std::int64_t> EpochWaiters::earliest_deadline() const {
+  if (waiters_.empty()) return std::nullopt;
+  return std::ranges::min_element(waiters_, {}, &Waiter::deadline_monotonic_us)
+      ->deadline_monotonic_us;
 }
 
 }  // namespace lignum::server

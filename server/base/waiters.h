@@ -1,12 +1,22 @@
 #pragma once
 
+// Requests that wait: for an entry to be applied, for a read index, or for a change of the
+// catalogue.
+
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <limits>
+#include <map>
+#include <memory>
 #include <optional>
+#include <vector>
 
+#include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "raft/output.h"
 
 namespace lignum::server {
 
@@ -56,6 +66,77 @@ class Waiters {
   std::deque<Waiter> waiters_;
   // A lower bound, recomputed by expire().
   std::int64_t earliest_ = 0;
+};
+
+// Linearizable reads that must wait. A read waits first until the core confirms that this replica
+// still leads (thesis 6.4), and then until the state is applied up to the confirmed index.
+//
+// Owned by a replica; called from its lane. Holds at most kReadWaitersMax reads;
+// raft::Options::reads_max limits those without a confirmation. Each callback is called exactly
+// once: with success if the read may be served from the applied state, otherwise with kNotLeader
+// (leadership changed: ask again), kTimeout or the error of fail_all().
+class ReadWaiters {
+ public:
+  using Callback = std::move_only_function<void(Result<void>)>;
+  static constexpr std::size_t kReadWaitersMax = std::size_t{1} << 16;
+
+  [[nodiscard]] bool full() const { return size() >= kReadWaitersMax; }
+  [[nodiscard]] std::size_t size() const { return asked_.size() + ready_.size(); }
+
+  // Precondition: !full(); `id` is new.
+  void add(std::uint64_t id, std::int64_t deadline_monotonic_us, Callback callback);
+  // The core has confirmed the leadership for a read, or reported its loss.
+  void answer(const raft::ReadReady& read, Index applied);
+  // The state has been applied up to this index.
+  void applied(Index index);
+  void expire(std::int64_t monotonic_us);
+  void fail_all(const Error& error);
+  // A lower bound for all deadlines. Empty if no read waits.
+  [[nodiscard]] std::optional<std::int64_t> earliest_deadline() const;
+
+ private:
+  struct Waiter {
+    std::int64_t deadline = 0;
+    Callback callback;
+  };
+  std::map<std::uint64_t, Waiter> asked_;
+  std::multimap<Index, Waiter> ready_;
+  // A lower bound, recomputed by expire().
+  std::int64_t earliest_ = std::numeric_limits<std::int64_t>::max();
+};
+
+// Clients that wait for a newer catalogue: the long poll behind `logctl cluster watch`.
+//
+// Owned by the meta group, called on its lane. Each waiter ends exactly once: when the catalogue's
+// epoch is above the one that the client knows, at its deadline, or when the group stops.
+
+class EpochWaiters {
+ public:
+  static constexpr std::size_t kEpochWaitersMax = 1000;
+
+  struct Waiter {
+    Epoch above;
+    std::int64_t deadline_monotonic_us = 0;
+    // Becomes true when the client's connection closes. Null if that is not known.
+    std::shared_ptr<const std::atomic<bool>> closed;
+    // Without an error, even if nothing has changed; kOverloaded if too many wait.
+    std::move_only_function<void(Result<void>)> callback;
+  };
+
+  // After stop() the waiter ends at once. Waiters whose connection has closed make room.
+  void add(Waiter waiter);
+  // The catalogue has this epoch now.
+  void reached(Epoch epoch);
+  // Ends the waiters whose deadline is at or before `monotonic_us`.
+  void expire(std::int64_t monotonic_us);
+  // Ends all waiters.
+  void stop();
+  // Empty if nobody waits.
+  [[nodiscard]] std::optional<std::int64_t> earliest_deadline() const;
+
+ private:
+  std::vector<Waiter> waiters_;
+  bool stopped_ = false;
 };
 
 }  // namespace lignum::server

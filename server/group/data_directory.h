@@ -14,7 +14,7 @@
 //   token        the secret by which the nodes of the cluster recognize each other
 //   replicas     the groups on this node, once they have changed, with a copy in replicas.copy
 //                (storage/node/replica_list.h)
-//   addresses    where the other nodes are reached (server/peer/address_file.h)
+//   addresses    where the other nodes are reached (server/peer/address_book.h)
 //   joining      exists only until the directory of a joining node is complete
 //   restoring    exists only until a backup is restored (server/backup/restore.h)
 //

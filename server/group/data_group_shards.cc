@@ -1,7 +1,8 @@
-// Which shards a data group holds, and with which settings. Part of DataGroup; see data_group.h.
+// The part of DataGroup that opens and drops shards and gives their space back; see data_group.h.
 
 #include <cstdint>
 #include <expected>
+#include <limits>
 #include <optional>
 #include <set>
 #include <utility>
@@ -13,6 +14,7 @@
 #include "server/group/requests.h"
 #include "server/replica/upkeep.h"
 #include "server/shard/shard_state.h"
+#include "storage/log/log.h"
 
 namespace lignum::server {
 
@@ -63,6 +65,38 @@ void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, StreamId nex
   const auto opened = propose_opens(wanted);
   answer_after(dropped && (!opened || *opened) ? opened : dropped, deadline_monotonic_us,
                std::move(reply));
+}
+
+bool DataGroup::disk_full() const {
+  // Since then the log has gone on trying.
+  const auto& error = replica_.log().prepare_error();
+  return disk_full_ && error && error->code() == Errc::kNoSpace;
+}
+
+void DataGroup::on_restored() {
+  forget_below_starts();
+  reader_.on_restored();
+}
+
+void DataGroup::forget_sizes() {
+  for (const auto& [key, shard] : state_->shards()) sizes_.forget(key);
+}
+
+void DataGroup::forget_below_starts() {
+  if (replica_.log().last().index > replica_.applied().index) return;
+  starts_untold_ = false;
+  for (const ShardKey key : replica_.log().shards()) forget_below_start(key);
+}
+
+// Tells the log what no reader needs any more.
+void DataGroup::forget_below_start(ShardKey key) {
+  const Shard* shard = state_->find(key);
+  if (shard == nullptr) sizes_.forget(key);
+  if (shard != nullptr && shard->start == Offset(0)) return;
+  replica_.log().set_shard_start(
+      key, shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->start,
+      replica_.applied().index);
+  retainer_.space_freed();
 }
 
 }  // namespace lignum::server

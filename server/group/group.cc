@@ -15,7 +15,7 @@
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/snapshot/checkpoints.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 
 namespace lignum::server {
 

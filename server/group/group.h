@@ -1,5 +1,7 @@
 #pragma once
 
+#include <atomic>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -12,12 +14,30 @@
 #include "server/base/ports.h"
 #include "server/base/state_machine.h"
 #include "server/group/group_reader.h"
-#include "server/group/leader_hint.h"
 #include "server/group/open_work.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 
 namespace lignum::server {
+
+// The last known leader of a group, for replies that are made on other lanes.
+//
+// Written on the group's lane, read from any thread. It may be outdated, but is never torn.
+class LeaderHint {
+ public:
+  void set(const std::optional<ReplicaId>& leader) {
+    packed_ = leader ? kKnown | leader->node.value() : 0;
+  }
+  [[nodiscard]] std::optional<NodeId> get() const {
+    const std::uint64_t packed = packed_;
+    if ((packed & kKnown) == 0) return std::nullopt;
+    return NodeId(static_cast<std::uint32_t>(packed));
+  }
+
+ private:
+  static constexpr std::uint64_t kKnown = std::uint64_t{1} << 32;
+  std::atomic<std::uint64_t> packed_ = 0;
+};
 
 // A replica with its state machine: the common base of the meta group and the data groups. Starts
 // and stops the replica, and passes messages of other nodes to it.

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <memory>
 #include <optional>
 #include <string>
@@ -10,6 +11,8 @@
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "server/base/ports.h"
+#include "server/group/data_directory.h"
+#include "server/group/group_host.h"
 #include "server/group/host_parts.h"
 #include "server/meta/meta_state.h"
 #include "server/shard/shard_state.h"
@@ -17,9 +20,26 @@
 #include "storage/format/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_repair.h"
+#include "storage/log/segmented_log.h"
 #include "storage/node/replica_list.h"
 
 namespace lignum::server {
+
+// Creates and opens the logs of a node's groups as segments in directories, for the group host.
+//
+// Deterministic: files go through storage::Directory, background work through the group's ports.
+
+struct SegmentStoreOptions {
+  std::size_t segment_bytes_min = storage::kSegmentBytesMin;
+  std::size_t segment_bytes_max = storage::kSegmentBytesMax;
+  std::size_t early_flush_bytes = storage::kEarlyFlushBytes;
+  std::size_t tail_cache_bytes = storage::kTailCacheBytes;
+};
+
+[[nodiscard]] MakeLog make_segmented_log(const SegmentStoreOptions& options);
+// The remarks say what recovery cut or corrected.
+[[nodiscard]] OpenLog open_segmented_log(const SegmentStoreOptions& options);
+[[nodiscard]] BeginRepair repair_segmented_log(const SegmentStoreOptions& options);
 
 // The log and the state of a group, as found on disk.
 struct OpenedGroup {

@@ -18,7 +18,6 @@
 #include "server/group/group_files.h"
 #include "server/group/group_seat.h"
 #include "server/group/host_parts.h"
-#include "server/group/local_replicas.h"
 #include "server/group/open_work.h"
 #include "server/group/seat_keeper.h"
 #include "server/replica/replica.h"

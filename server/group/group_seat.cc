@@ -13,7 +13,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/peer/member_messages.h"
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"

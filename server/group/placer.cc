@@ -12,7 +12,7 @@
 #include "raft/core.h"
 #include "server/base/ports.h"
 #include "server/meta/cluster_map.h"
-#include "server/meta/replica_placement.h"
+#include "server/meta/placement.h"
 #include "server/replica/replica.h"
 
 namespace lignum::server {

@@ -8,7 +8,7 @@
 #include "raft/base/types.h"
 #include "server/base/ports.h"
 #include "server/meta/cluster_map.h"
-#include "server/meta/replica_placement.h"
+#include "server/meta/placement.h"
 #include "server/replica/replica.h"
 
 namespace lignum::server {
@@ -22,7 +22,7 @@ struct ReplicaMove {
 
 // Decides on which nodes the replicas of all groups should be, for the leader of group 0.
 //
-// The algorithm is in replica_placement.h. This class knows the nodes: which are draining, and
+// The algorithm is in placement.h. This class knows the nodes: which are draining, and
 // which have been silent for so long that their replicas are replaced. Owned by the meta group,
 // called on its lane.
 class Placer {

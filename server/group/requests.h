@@ -2,6 +2,7 @@
 
 // The requests to a group and its replies, as plain values for the services.
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -18,6 +19,14 @@
 #include "storage/format/record_batch.h"
 
 namespace lignum::server {
+
+// What was appended to the data groups of this node since its process started. Any thread.
+//
+// The groups share it, so it never falls: a replica that moves away does not take its part along.
+struct AppendCounters {
+  std::atomic<std::uint64_t> records = 0;
+  std::atomic<std::uint64_t> bytes = 0;
+};
 
 // The records a shard holds: [start, next).
 struct ShardBounds {

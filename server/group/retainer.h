@@ -1,27 +1,103 @@
 #pragma once
 
+// Retention in a data group: which records are too old or too many, the trims that delete them, and
+// what the operator is told.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <limits>
+#include <map>
 #include <optional>
+#include <string>
 
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
-#include "server/group/age_keeper.h"
-#include "server/group/retention_news.h"
 #include "server/group/stream_sizes.h"
 #include "server/replica/replica.h"
 #include "server/shard/shard_state.h"
 
 namespace lignum::server {
 
+// Notes in the log how old a data group's records are (server/shard/append_ages.h).
+//
+// Owned by the group's Retainer; called on its lane on every replica, but only a leader proposes.
+// After new records it notes the confirmed time: at most once a minute, or more often if records
+// are kept for less than an hour. An idle group writes nothing.
+class AgeKeeper {
+ public:
+  static constexpr std::int64_t kNoteEveryMostUs = 60'000'000;
+  static constexpr std::int64_t kNoteEveryLeastUs = 1'000'000;
+
+  // `propose` proposes a command. It returns false if that is not possible now.
+  AgeKeeper(Replica& replica, const ShardState& state, std::function<bool(Payload)> propose);
+
+  // This replica begins to admit. Call this before it accepts a batch.
+  void on_admitting(const Now& now);
+  // Call this about once a second. `shortest_ms` is the shortest retention time of all shards.
+  void on_tick(const Now& now, std::int64_t shortest_ms);
+  // Returns the highest stamp of the records that are at least this old. Empty if unknown.
+  [[nodiscard]] std::optional<TimeUs> appended_before(std::int64_t age_ms, const Now& now) const;
+
+ private:
+  // If confirmed time was not counted since the last record, notes this gap in the log.
+  void note_gap(const Now& now);
+  void note_age(const Now& now, std::int64_t shortest_ms);
+  void compare_with_wall(const Now& now);
+
+  Replica& replica_;
+  const ShardState& state_;
+  std::function<bool(Payload)> propose_;
+  // The stamp of the last entry when this replica began to lead.
+  TimeUs led_from_ = 0;
+};
+
+enum class RetentionReason : std::uint8_t { kAge, kSize };
+
+struct RetentionCut {
+  ShardKey shard;
+  Offset from;
+  Offset to;  // the first one kept
+  RetentionReason reason = RetentionReason::kAge;
+};
+
+// Reports in the node's log what retention deletes: which offsets, and why.
+//
+// Owned by a data group, called on its lane. The first deletion is reported at once, and the line
+// says that it may not be the last one. After that there are at most kShardsMax + 1 lines an hour,
+// with all that was deleted since, because retention deletes a little all the time.
+class RetentionNews {
+ public:
+  static constexpr std::size_t kShardsMax = 8;
+  static constexpr std::int64_t kEveryUs = 3'600'000'000;
+
+  // `name_of` returns the name of a stream.
+  RetentionNews(GroupId group, Ports& ports, std::function<std::string(StreamId)> name_of);
+
+  void on_cut(const RetentionCut& cut);
+  // Call this after the deletions of a tick.
+  void on_tick(const Now& now);
+  // Reports everything that was not reported yet.
+  void tell();
+
+ private:
+  const GroupId group_;
+  Ports& ports_;
+  const std::function<std::string(StreamId)> name_of_;
+  std::map<ShardKey, RetentionCut> untold_;
+  // Number of records deleted from shards that did not fit into untold_.
+  std::uint64_t more_records_ = 0;
+  std::int64_t next_us_ = 0;
+  // Something in untold_ has waited for next_us_.
+  bool waited_ = false;
+};
+
 // Deletes the old records of a data group (retention) and gives their disk space back.
 //
 // Owned by a data group, called on its lane. Once a second it checks some of the group's shards and
 // proposes trims by age or size (server/shard/retention.h decides). The age of records is known
-// from notes of confirmed time (age_keeper.h). Trimmed segments can be deleted only below the older
+// from notes of confirmed time (retainer.h). Trimmed segments can be deleted only below the older
 // of two images (rule D2). So after a trim it asks for checkpoints until the log has given back
 // what it can, at most once every kCleanEveryUs.
 class Retainer {

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/peer/size_messages.h"
+#include "net/peer/peer_message.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
 #include "server/meta/stream_limits.h"

@@ -4,7 +4,6 @@
 #include <optional>
 
 #include "net/peer/peer_message.h"
-#include "net/peer/size_messages.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
 #include "server/group/stream_sizes.h"

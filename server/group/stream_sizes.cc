@@ -5,7 +5,7 @@
 #include <span>
 #include <vector>
 
-#include "net/peer/size_messages.h"
+#include "net/peer/peer_message.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 

@@ -1,22 +1,46 @@
 #include "server/http/append_run.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
+#include <expected>
+#include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/producer_batch.h"
+#include "net/proto/client.pb.h"
 #include "net/reading/pause.h"
+#include "net/routing/hash_ring.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/compression.h"
+#include "storage/format/level.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
 
 namespace lignum::server::http {
+
+std::string writer_name() {
+  static std::atomic<std::uint64_t> requests = 0;
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return fmt::format("{:x}-{:x}-{:x}", now.count(), ::getpid(), ++requests);
+}
 
 void AppendRun::add(std::string_view stream, const Record& record) {
   const std::vector<FieldView> fields = net::fields_of(record);
@@ -77,6 +101,66 @@ Reply failed_append(const Error& error, std::uint64_t appended) {
   reply.body.resize(reply.body.size() - 2);
   reply.body += fmt::format(",\"appended\":{}}}\n", appended);
   return reply;
+}
+
+namespace {
+
+ShardNumber shard_for(const OnceMark& mark, std::uint32_t shards) {
+  if (mark.key) return net::shard_of_key(std::as_bytes(std::span(*mark.key)), shards);
+  std::array<std::byte, sizeof(std::int64_t)> key{};
+  store_be<std::int64_t>(key, 0, mark.producer.value());
+  return net::shard_of_key(key, shards);
+}
+
+Result<wire::StreamInfo> resolve(net::AskingClient& client, const std::string& name) {
+  wire::Request request;
+  request.mutable_resolve()->add_names(name);
+  TRY_ASSIGN(response, client.ask(std::move(request), std::nullopt, net::Retry::kIdempotent));
+  const auto& streams = response.resolve().streams();
+  const auto found = std::ranges::find(streams, name, &wire::StreamInfo::name);
+  if (found != streams.end()) return *found;
+  return fail(Errc::kNotFound, "stream '" + name + "' does not exist");
+}
+
+}  // namespace
+
+Result<void> add_record(BatchBuilder& batch, const Record& record) {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const TimeMs wall = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
+  std::vector<HeaderView> headers;
+  if (record.level) headers.push_back(level_header(*record.level));
+  for (const Field& field : record.fields) {
+    headers.push_back({.key = field.name, .value = std::as_bytes(std::span(field.value))});
+  }
+  std::optional<Bytes> key;
+  if (record.key) key = Bytes(*record.key);
+  return batch.add({.timestamp = record.time.value_or(wall),
+                    .key = key,
+                    .value = Bytes(record.value),
+                    .headers = headers});
+}
+
+Result<OnceAck> append_once(net::AskingClient& client, const std::string& stream,
+                            const OnceMark& mark, const std::vector<Record>& records) {
+  // After 2^31 - 1 comes 0.
+  constexpr std::uint64_t kSequences = std::uint64_t{1} << 31U;
+  BatchBuilder builder;
+  for (const Record& record : records) TRY(add_record(builder, record));
+  TRY_ASSIGN(batch, builder.build(ProducerStamp{.id = mark.producer,
+                                                .base_sequence = static_cast<std::int32_t>(
+                                                    mark.sequence % kSequences)},
+                                  Codec::kNone));
+  TRY_ASSIGN(info, resolve(client, stream));
+  const ShardKey shard{.stream = StreamId(info.id()),
+                       .shard = shard_for(mark, static_cast<std::uint32_t>(info.shards_size()))};
+  wire::Request request;
+  request.mutable_append()->set_stream(shard.stream.value());
+  request.mutable_append()->set_shard(shard.shard.value());
+  TRY_ASSIGN(response, client.ask(std::move(request), shard, net::Retry::kIdempotent,
+                                  Payload(std::move(batch))));
+  return OnceAck{.shard = shard.shard,
+                 .offset = Offset(response.append().base_offset()),
+                 .duplicate = response.append().duplicate()};
 }
 
 }  // namespace lignum::server::http

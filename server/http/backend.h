@@ -1,20 +1,108 @@
 #pragma once
 
+// What the handlers of all HTTP requests share.
+
+#include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
+#include <map>
+#include <optional>
+#include <string>
 #include <utility>
 
+#include "net/client/client.h"
 #include "net/proto/client.pb.h"
-#include "server/access_log.h"
-#include "server/caller.h"
-#include "server/http/cluster_state.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
 #include "server/http/gate.h"
-#include "server/http/known_streams.h"
-#include "server/http/recent_lines.h"
 #include "server/http/user_client.h"
-#include "server/latencies.h"
+#include "server/process/access_log.h"
+#include "server/process/latencies.h"
 
 namespace lignum::server::http {
+
+// The state of all nodes as JSON. Many pages may look at once; the nodes are asked at most once a
+// second. Any thread may use it.
+class ClusterState {
+ public:
+  // The clients outlive it.
+  explicit ClusterState(const InnerClients& clients) : clients_(clients) {}
+
+  // Blocks for up to two seconds for each node that does not answer. `client` belongs to whoever
+  // asks.
+  [[nodiscard]] Result<std::string> json(Client& client, const NodeStat& own) EXCLUDES(mutex_);
+
+ private:
+  static constexpr std::chrono::seconds kFreshFor{1};
+
+  const InnerClients& clients_;
+  Mutex mutex_;
+  std::string seen_ GUARDED_BY(mutex_);
+  std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
+};
+
+struct KnownStream {
+  StreamId id;
+  std::uint32_t shards = 0;
+};
+
+// Creates the streams that are appended to, logs for whom, and remembers which exist, for all
+// users. Any thread may use it.
+class KnownStreams {
+ public:
+  explicit KnownStreams(AccessLog& log) : log_(log) {}
+
+  // Returns the stream if the client may append to it. If it does not exist, it is created with the
+  // default settings, or the error is kNotFound if `create` is false.
+  [[nodiscard]] Result<KnownStream> find(const std::string& name, bool create, UserClient& client)
+      EXCLUDES(mutex_);
+  // An append has found that it does not exist any more.
+  void forget(const std::string& name) EXCLUDES(mutex_);
+
+ private:
+  // More are looked up each time.
+  static constexpr std::size_t kStreamsMax = 10'000;
+
+  AccessLog& log_;
+  Mutex mutex_;
+  std::map<std::string, KnownStream, std::less<>> streams_ GUARDED_BY(mutex_);
+};
+
+// Remembers where the newest lines are that this node has appended for clients of Loki.
+//
+// These clients rely on Loki's rule that a line with the same labels, time and text is stored once:
+// an agent that was killed reads the end of its files again, and sends it with new lines. Such a
+// request is no repetition of an earlier one, so its batches have new ids (ContentAppend). Other
+// nodes do not know these lines, nor does this one after a restart.
+//
+// Any thread may use it.
+class RecentLines {
+ public:
+  struct Place {
+    StreamId stream;
+    ShardNumber shard;
+    // Of the batch that has the line.
+    Offset offset;
+  };
+
+  // Up to twice as many lines are remembered.
+  static constexpr std::size_t kLinesMax = 100'000;
+
+  // `print` is a hash of the line, with its labels and time. A writer can make a line for any hash,
+  // so the lines of one stream must never stand for those of another one.
+  [[nodiscard]] std::optional<Place> find(StreamId stream, std::uint64_t print) EXCLUDES(mutex_);
+  void add(std::uint64_t print, const Place& place) EXCLUDES(mutex_);
+
+ private:
+  using Lines = std::map<std::pair<StreamId, std::uint64_t>, Place>;
+
+  Mutex mutex_;
+  Lines newer_ GUARDED_BY(mutex_);
+  Lines older_ GUARDED_BY(mutex_);
+};
 
 // What the handler of one request uses.
 struct Backend {

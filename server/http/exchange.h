@@ -1,5 +1,7 @@
 #pragma once
 
+#include <fmt/format.h>
+
 #include <atomic>
 #include <cstddef>
 #include <memory>
@@ -10,7 +12,7 @@
 
 #include "net/tls/login.h"
 #include "raft/base/error.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/http/request.h"
 
 namespace lignum::server::http {
@@ -90,6 +92,32 @@ class Exchange {
   bool begun_ = false;
   bool ended_ = false;
   bool broken_ = false;
+};
+
+// Exists while a reader follows streams. Each takes a thread, and other requests need some, too.
+class Follower {
+ public:
+  static constexpr int kMax = 128;
+
+  Follower() : number_(++count()) {}
+  ~Follower() { --count(); }
+  Follower(const Follower&) = delete;
+  Follower& operator=(const Follower&) = delete;
+
+  // kOverloaded if there are too many.
+  [[nodiscard]] Result<void> check() const {
+    if (number_ <= kMax) return {};
+    return fail(
+        Errc::kOverloaded,
+        fmt::format("{} readers follow streams of this node already; use another node", kMax));
+  }
+
+ private:
+  static std::atomic<int>& count() {
+    static std::atomic<int> followers = 0;
+    return followers;
+  }
+  const int number_;
 };
 
 }  // namespace lignum::server::http

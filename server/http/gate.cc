@@ -7,8 +7,10 @@
 #include <cctype>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <future>
+#include <map>
 #include <memory>
 #include <optional>
 #include <ranges>
@@ -18,8 +20,9 @@
 
 #include "net/tls/login.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "server/access/access_table.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
 #include "server/options.h"
@@ -170,6 +173,32 @@ std::string Gate::user_of(const Caller& caller) const {
   const auto users = node_.router.users();
   const User* const user = caller.login ? find_user(*users, *caller.login) : nullptr;
   return user == nullptr ? Caller::kAnybody : user->name;
+}
+
+Strangers::Visit::Visit(Strangers& strangers, std::string_view address)
+    : strangers_(strangers), host_(address.substr(0, address.rfind(':'))) {
+  if (host_.empty()) return;
+  const MutexLock lock(strangers_.mutex_);
+  auto& known = strangers_.by_host_;
+  if (known.size() < kMax || known.contains(host_)) ++known[host_].visits;
+}
+
+Strangers::Visit::~Visit() {
+  if (host_.empty()) return;
+  const MutexLock lock(strangers_.mutex_);
+  const auto found = strangers_.by_host_.find(host_);
+  if (found == strangers_.by_host_.end() || found->second.visits == 0) return;
+  --found->second.visits;
+  found->second.seen = Clock::now();
+}
+
+std::uint32_t Strangers::count() {
+  const auto since = Clock::now() - kRemembered;
+  const MutexLock lock(mutex_);
+  std::erase_if(by_host_, [since](const auto& known) {
+    return known.second.visits == 0 && known.second.seen < since;
+  });
+  return static_cast<std::uint32_t>(by_host_.size());
 }
 
 }  // namespace lignum::server::http

@@ -1,14 +1,18 @@
 #pragma once
 
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
 
 #include "net/tls/login.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "server/access/access_table.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/http/exchange.h"
 #include "server/service/dispatch.h"
 #include "server/service/rights.h"
@@ -48,5 +52,43 @@ class Gate {
 // Takes the login from the header Authorization: "Basic" with name and key, or "Bearer KEY". Null
 // without the header. kUnauthenticated if it is something else.
 [[nodiscard]] Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorization);
+
+// Counts the clients that use HTTP without a login, by their addresses. An operator gives each of
+// them a login before the node stops to serve everybody (--insecure).
+//
+// Most of them connect for a moment only, so each counts for kRemembered after its last request.
+// Owned by App; any thread may use it.
+class Strangers {
+ public:
+  using Clock = std::chrono::steady_clock;
+  static constexpr std::chrono::minutes kRemembered{10};
+  // More are not told apart.
+  static constexpr std::size_t kMax = 1000;
+
+  // Exists while a request is served. `address`: host:port, or empty for a client with a login.
+  class Visit {
+   public:
+    Visit(Strangers& strangers, std::string_view address);
+    ~Visit();
+    Visit(const Visit&) = delete;
+    Visit& operator=(const Visit&) = delete;
+
+   private:
+    Strangers& strangers_;
+    const std::string host_;
+  };
+
+  [[nodiscard]] std::uint32_t count() EXCLUDES(mutex_);
+
+ private:
+  struct Stranger {
+    // Requests that are being served.
+    std::uint32_t visits = 0;
+    Clock::time_point seen;
+  };
+
+  Mutex mutex_;
+  std::map<std::string, Stranger, std::less<>> by_host_ GUARDED_BY(mutex_);
+};
 
 }  // namespace lignum::server::http

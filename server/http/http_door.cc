@@ -42,7 +42,7 @@
 #include "net/tls/tls_engine.h"
 #include "net/tls/tls_server.h"
 #include "raft/base/error.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/http/exchange.h"
 #include "server/http/gate.h"
 #include "server/http/request.h"

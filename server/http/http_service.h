@@ -5,10 +5,10 @@
 #include <string>
 
 #include "raft/base/error.h"
-#include "server/access_log.h"
+#include "server/http/gate.h"
 #include "server/http/http_door.h"
-#include "server/http/strangers.h"
-#include "server/latencies.h"
+#include "server/process/access_log.h"
+#include "server/process/latencies.h"
 #include "server/service/dispatch.h"
 
 namespace lignum::server::http {

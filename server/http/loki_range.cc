@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 #include <chrono>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -17,11 +18,13 @@
 #include "net/query/query.h"
 #include "net/reading/reverse_tail.h"
 #include "net/reading/stream_choice.h"
-#include "net/reading/time_range.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/formats/logql.h"
+#include "server/http/formats/logql_stages.h"
+#include "server/http/formats/loki_labels.h"
+#include "server/http/formats/loki_replies.h"
 #include "server/http/http_door.h"
 #include "server/http/request.h"
 
@@ -113,6 +116,28 @@ Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& qu
   if (!reading.backward) return client.tail(std::move(options));
   return std::make_unique<ReverseTail>(client, std::move(options),
                                        ReverseTail::Range{.since = since}, since);
+}
+
+void LokiLines::add(const ReadRecord& record) {
+  LokiRow row{.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
+              .labels = LokiLabels(record)};
+  if (!query_.run_stages(row)) return;
+  bytes_ += row.line.size();
+  for (const LokiLabel& label : row.labels.all()) bytes_ += label.name.size() + label.value.size();
+  // Loki tells the lines of one millisecond apart.
+  const auto apart = static_cast<std::int64_t>(record.offset.value() % 1'000'000);
+  lines_.push_back({.time = record.event_time * 1'000'000 + apart, .row = std::move(row)});
+}
+
+void LokiLines::clear() {
+  lines_.clear();
+  bytes_ = 0;
+}
+
+LabelStyle label_style(const Request& request) {
+  const bool categorized =
+      request.header("x-loki-response-encoding-flags").contains("categorize-labels");
+  return categorized ? LabelStyle::kCategorized : LabelStyle::kMerged;
 }
 
 }  // namespace lignum::server::http

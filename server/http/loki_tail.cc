@@ -18,13 +18,11 @@
 #include "raft/base/types.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/follower.h"
 #include "server/http/formats/logql.h"
 #include "server/http/formats/loki_replies.h"
-#include "server/http/handlers.h"
-#include "server/http/loki_lines.h"
 #include "server/http/loki_range.h"
 #include "server/http/request.h"
+#include "server/http/routes.h"
 #include "server/http/web_socket.h"
 
 namespace lignum::server::http {

@@ -3,7 +3,7 @@
 
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/handlers.h"
+#include "server/http/routes.h"
 
 // The file becomes a part of the program; LIGNUM_PAGE is its path.
 __asm__(

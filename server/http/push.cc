@@ -1,27 +1,275 @@
-// What OpenTelemetry and the clients of Loki send.
+// Appends what clients of Loki and OpenTelemetry push.
 
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <future>
+#include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
-#include <fmt/format.h>
+#include "net/client/asking_client.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/intake/record_intake.h"
+#include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "server/http/append_sent.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/http/append_run.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/formats/loki_push.h"
 #include "server/http/formats/otlp_logs.h"
 #include "server/http/formats/sent_record.h"
-#include "server/http/handlers.h"
 #include "server/http/http_door.h"
-#include "server/http/recent_lines.h"
 #include "server/http/request.h"
-#include "server/meta/stream_name.h"
+#include "server/http/routes.h"
+#include "server/http/user_client.h"
+#include "server/meta/stream_settings.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
 
 namespace lignum::server::http {
 
 namespace {
+
+// The records of one request for one stream, appended so that the request can be repeated.
+//
+// The batches, their ids and their shard depend only on the records, and a shard does not take such
+// a batch twice (docs/design/0015-content-ids.md). So the same request may be sent again, to any
+// node, also while the first attempt is still in progress.
+//
+// Used by one thread.
+class ContentAppend {
+ public:
+  // With `recent`, which outlives it, single lines are recognised, too.
+  ContentAppend(const KnownStream& stream, RecentLines* recent)
+      : stream_(stream), recent_(recent) {}
+
+  // All records are added before the first batch is sent. Those over the size limit are stored in
+  // parts.
+  void add(SentRecord record);
+  // Leaves out the lines that were appended before and still exist. `name` is that of the stream.
+  [[nodiscard]] Result<void> skip_known(Client& client, const std::string& name);
+
+  // Sends the next batch; returns false if there is none. The one before it has its outcome.
+  // Batches that only have skipped lines are not sent.
+  [[nodiscard]] Result<bool> send(net::AskingClient& client);
+  // Blocks until the batch has its outcome.
+  [[nodiscard]] Result<void> wait();
+
+ private:
+  // Closes a batch. Its last record may make it twice as large.
+  static constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
+
+  struct Line {
+    Record record;
+    // A hash of the record as it was sent.
+    std::uint64_t print = 0;
+    bool skipped = false;
+  };
+
+  const KnownStream stream_;
+  RecentLines* const recent_;
+  std::vector<Line> lines_;
+  // The batch that was sent last.
+  std::size_t begin_ = 0;
+  std::size_t end_ = 0;
+  // Chosen by the first record.
+  ShardNumber shard_;
+  std::future<net::CallResult> reply_;
+};
+
+// Equal only for records with the same time, level, text and fields.
+std::uint64_t print_of(StreamId stream, const SentRecord& sent) {
+  std::string all;
+  const auto add = [&all](std::string_view part) {
+    all += fmt::format("{}:", part.size());
+    all += part;
+  };
+  add(fmt::format("{} {} {}", stream.value(), sent.time_ns.value_or(0),
+                  sent.record.level ? static_cast<int>(*sent.record.level) : 0));
+  const std::vector<std::byte>& value = sent.record.value;
+  add({reinterpret_cast<const char*>(value.data()), value.size()});
+  for (const Field& field : sent.record.fields) {
+    add(field.name);
+    add(field.value);
+  }
+  return XXH3_64bits(all.data(), all.size());
+}
+
+std::size_t bytes_of(const Record& record) {
+  std::size_t bytes = record.value.size();
+  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
+  return bytes;
+}
+
+void ContentAppend::add(SentRecord record) {
+  std::uint64_t print = print_of(stream_.id, record);
+  if (lines_.empty()) shard_ = ShardNumber(static_cast<std::uint32_t>(print % stream_.shards));
+  intake::RecordParts parts(fmt::format("{:x}", print));
+  for (Record& part : parts.cut(std::move(record.record), {})) {
+    lines_.push_back({.record = std::move(part), .print = print++});
+  }
+}
+
+Result<void> ContentAppend::skip_known(Client& client, const std::string& name) {
+  if (recent_ == nullptr) return {};
+  std::optional<StreamDescription> stream;
+  for (Line& line : lines_) {
+    const auto place = recent_->find(stream_.id, line.print);
+    if (!place) continue;
+    if (!stream) {
+      TRY_ASSIGN(described, client.describe_stream(name));
+      stream = std::move(described);
+    }
+    // Retention or a trim may have deleted it, or the whole stream is a new one.
+    line.skipped =
+        stream->id == stream_.id &&
+        std::ranges::any_of(stream->shards, [&place](const auto& shard) {
+          return shard.number == place->shard && !shard.unavailable && shard.start <= place->offset;
+        });
+  }
+  return {};
+}
+
+Result<bool> ContentAppend::send(net::AskingClient& client) {
+  BatchBuilder builder;
+  std::vector<std::uint64_t> prints;
+  while (builder.empty() && end_ < lines_.size()) {
+    prints.clear();
+    begin_ = end_;
+    // The same lines as in the first attempt, whatever is skipped.
+    for (std::size_t bytes = 0; end_ < lines_.size() && bytes < kBatchBytes; ++end_) {
+      const Line& line = lines_[end_];
+      if (!line.skipped) TRY(add_record(builder, line.record));
+      prints.push_back(line.print);
+      bytes += bytes_of(line.record);
+    }
+  }
+  if (builder.empty()) return false;
+  const std::uint64_t hash =
+      XXH3_64bits_withSeed(prints.data(), prints.size() * sizeof(std::uint64_t), begin_);
+  const ProducerId id(kContentIds.value() | static_cast<std::int64_t>(hash >> 2U));
+  TRY_ASSIGN(batch, builder.build(ProducerStamp{.id = id}, Codec::kNone));
+  const ShardKey shard{.stream = stream_.id, .shard = shard_};
+  wire::Request request;
+  request.mutable_append()->set_stream(shard.stream.value());
+  request.mutable_append()->set_shard(shard.shard.value());
+  reply_ = client.begin_to_ask(std::move(request), shard, net::Retry::kIdempotent,
+                               Payload(std::move(batch)));
+  return true;
+}
+
+Result<void> ContentAppend::wait() {
+  const net::CallResult reply = reply_.get();
+  if (reply.error) return std::unexpected(*reply.error);
+  const RecentLines::Place place{.stream = stream_.id,
+                                 .shard = shard_,
+                                 .offset = Offset(reply.response.append().base_offset())};
+  for (std::size_t i = begin_; recent_ != nullptr && i < end_; ++i) {
+    if (!lines_[i].skipped) recent_->add(lines_[i].print, place);
+  }
+  return {};
+}
+
+// Fields that leave no room for the message become a part of it, which may be stored in parts.
+void make_room(Record& record) {
+  if (intake::RecordParts::check(record)) return;
+  for (const Field& field : record.fields) {
+    const std::string line = "\n" + field.name + "=" + field.value;
+    const std::vector<std::byte> bytes = to_bytes(line);
+    record.value.insert(record.value.end(), bytes.begin(), bytes.end());
+  }
+  record.fields.clear();
+}
+
+using Streams = std::map<std::string, KnownStream, std::less<>>;
+
+Result<void> append_new(const Backend& backend, std::vector<SentRecord> records) {
+  AppendRun run(backend.client);
+  intake::RecordParts parts(writer_name());
+  for (SentRecord& sent : records) {
+    for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);
+  }
+  const AppendRun::Outcome outcome = run.wait();
+  if (outcome.error) return std::unexpected(*outcome.error);
+  return {};
+}
+
+// Appends to some streams at the same time, and to each in order. Ends at the first error.
+Result<void> append_together(UserClient& client, std::span<ContentAppend> streams) {
+  std::vector<ContentAppend*> sent;
+  do {
+    Result<void> outcome;
+    sent.clear();
+    for (ContentAppend& stream : streams) {
+      const auto more = stream.send(client);
+      if (!more) outcome = std::unexpected(more.error());
+      if (more && *more) sent.push_back(&stream);
+    }
+    for (ContentAppend* const stream : sent) {
+      const auto appended = stream->wait();
+      if (!appended) outcome = appended;
+    }
+    TRY(outcome);
+  } while (!sent.empty());
+  return {};
+}
+
+Result<void> append_repeatable(const Backend& backend, const Streams& streams,
+                               std::vector<SentRecord> records, RecentLines* recent) {
+  constexpr std::size_t kTogetherMax = 16;
+  std::vector<ContentAppend> appends;
+  std::map<std::string, std::size_t, std::less<>> numbers;
+  for (const auto& [name, stream] : streams) {
+    numbers.emplace(name, appends.size());
+    appends.emplace_back(stream, recent);
+  }
+  for (SentRecord& sent : records) appends[numbers.at(sent.stream)].add(std::move(sent));
+  for (const auto& [name, number] : numbers) {
+    TRY(appends[number].skip_known(backend.client, name));
+  }
+  for (std::size_t i = 0; i < appends.size(); i += kTogetherMax) {
+    const std::size_t count = std::min(kTogetherMax, appends.size() - i);
+    TRY(append_together(backend.client, std::span(appends).subspan(i, count)));
+  }
+  return {};
+}
+
+// Appends the records of a request to their streams, and creates those that do not exist. Records
+// over the size limit are stored in parts. Returns the first error; some records may be appended
+// then. A repeatable batch is appended once, however often it is sent; with `recent`, so is each of
+// its lines, as far as this node remembers them.
+Result<void> append_sent(const Backend& backend, SentBatch batch, RecentLines* recent) {
+  Streams streams;
+  for (SentRecord& sent : batch.records) {
+    make_room(sent.record);
+    if (streams.contains(sent.stream)) continue;
+    TRY_ASSIGN(stream, backend.streams.find(sent.stream, true, backend.client));
+    streams.emplace(sent.stream, stream);
+  }
+  const auto appended = batch.repeatable
+                            ? append_repeatable(backend, streams, std::move(batch.records), recent)
+                            : append_new(backend, std::move(batch.records));
+  if (appended || appended.error().code() != Errc::kNotFound) return appended;
+  // One of them was deleted: the sender repeats the request, which creates it again.
+  for (const auto& [name, stream] : streams) backend.streams.forget(name);
+  return fail(Errc::kUnavailable, appended.error().message());
+}
+
+// What OpenTelemetry and the clients of Loki send.
 
 Result<Encoding> encoding_of(const Request& request) {
   const std::string_view type = request.header("content-type");

@@ -1,20 +1,421 @@
-#include <chrono>
-#include <optional>
-#include <string>
-#include <utility>
+#include "server/http/read_records.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/string.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/tail_cursor.h"
+#include "net/intake/record_json.h"
+#include "net/query/matching.h"
+#include "net/query/query.h"
+#include "net/reading/pattern_tail.h"
+#include "net/reading/record_tally.h"
+#include "net/reading/reverse_tail.h"
+#include "net/reading/search_hint.h"
+#include "net/reading/stream_choice.h"
+#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/follower.h"
-#include "server/http/handlers.h"
-#include "server/http/record_sender.h"
-#include "server/http/record_wish.h"
 #include "server/http/request.h"
+#include "server/http/routes.h"
+#include "storage/format/level.h"
 
 namespace lignum::server::http {
+
+namespace {
+
+std::vector<std::string> split(std::string_view names) {
+  std::vector<std::string> out;
+  while (!names.empty()) {
+    const std::string_view name = names.substr(0, names.find(','));
+    names.remove_prefix(std::min(names.size(), name.size() + 1));
+    if (!name.empty()) out.emplace_back(name);
+  }
+  return out;
+}
+
+Result<std::optional<TimeUs>> time_of(const Request& request, std::string_view name, TimeUs now) {
+  const auto text = request.parameter(name);
+  if (!text) return std::nullopt;
+  const auto time = parse_time(*text, now);
+  if (time) return *time;
+  return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
+}
+
+Result<void> set_shard(const Request& request, RecordWish& wish) {
+  TRY_ASSIGN(shard, request.number("shard"));
+  TRY_ASSIGN(from, request.number("from"));
+  if (from && !shard) {
+    return fail(Errc::kInvalidArgument,
+                "from is an offset of one shard; give shard, too, or use since for a time");
+  }
+  if (!shard) return {};
+  if (wish.names.size() != 1 || has_pattern(wish.names)) {
+    return fail(Errc::kInvalidArgument, "shard needs the name of one stream");
+  }
+  wish.options.shard = ShardNumber(static_cast<std::uint32_t>(*shard));
+  if (from) wish.options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*from)};
+  return {};
+}
+
+// Exactly one parameter sets the start.
+Result<void> set_start(const Request& request, std::optional<TimeUs> since, RecordWish& wish) {
+  std::string after(request.header("last-event-id"));
+  if (after.empty()) after = request.parameter("after").value_or("");
+  TRY_ASSIGN(last, request.number("last"));
+  const int starts = (since ? 1 : 0) + (last ? 1 : 0) + (request.parameter("from") ? 1 : 0);
+  if (starts > 1) {
+    return fail(Errc::kInvalidArgument, "since, last and from all set the start; use one of them");
+  }
+  TailStart& start = wish.options.start;
+  if (!after.empty()) {
+    start = {.kind = TailStart::Kind::kCursor, .cursor = std::move(after)};
+  } else if (since) {
+    start = {.kind = TailStart::Kind::kTime, .time = first_append_of(*since)};
+  } else if (last && *last > 0) {
+    start = {.kind = TailStart::Kind::kLast, .count = *last};
+  } else if (last || (wish.options.follow && starts == 0)) {
+    start = {.kind = TailStart::Kind::kLatest};
+  } else if (starts == 0) {
+    start = {.kind = TailStart::Kind::kEarliest};
+  }
+  return {};
+}
+
+Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordWish wish) {
+  TRY_ASSIGN(known, client.list_streams());
+  std::optional<TimeUs> oldest;
+  for (const StreamDescription& stream : known) {
+    if (std::ranges::find(wish.options.streams, stream.name) == wish.options.streams.end())
+      continue;
+    oldest = std::min(oldest.value_or(stream.created), stream.created);
+  }
+  ReverseTail::Range range;
+  const TailStart& start = wish.options.start;
+  if (start.kind == TailStart::Kind::kTime) range.since = start.time;
+  if (start.kind == TailStart::Kind::kOffset) range.from = start.offset;
+  return std::make_unique<ReverseTail>(client, std::move(wish.options), range, oldest.value_or(0));
+}
+
+}  // namespace
+
+Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by) {
+  RecordWish wish{.names = split(request.path.at(2)), .options = {}};
+  if (wish.names.empty()) return fail(Errc::kInvalidArgument, "the address names no stream");
+  TailOptions& options = wish.options;
+  options.skip_gaps = true;
+  TRY_ASSIGN(follow, request.flag("follow"));
+  options.follow = follow;
+  TRY_ASSIGN(reverse, request.flag("reverse"));
+  wish.reverse = reverse;
+  TRY_ASSIGN(since, time_of(request, "since", now));
+  TRY_ASSIGN(until, time_of(request, "until", now));
+  TRY(set_shard(request, wish));
+  TRY(set_start(request, since, wish));
+  const bool resumes = options.start.kind == TailStart::Kind::kCursor;
+  if (reverse && (follow || resumes || request.parameter("last"))) {
+    return fail(Errc::kInvalidArgument,
+                "reverse shows what is there now; use it without follow, after and last");
+  }
+  std::string text = request.parameter("query").value_or("");
+  // What is wrong is told of the text that the caller wrote.
+  if (const auto valid = query::Query::parse(text); !valid) {
+    return fail(Errc::kInvalidArgument, "query: " + valid.error().message());
+  }
+  if (by == TimeOf::kAppend) {
+    if (since && !resumes) options.start.time = *since;
+    options.until = until;
+  } else {
+    if (!text.empty() && (since || until)) text = "(" + text + ")";
+    if (since && !resumes) text += " " + since_text(*since);
+    if (until) text += " " + until_text(*until);
+  }
+  TRY_ASSIGN(wanted, query::Query::parse(text));
+  wanted.apply_to(options);
+  return wish;
+}
+
+Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish) {
+  const bool pattern = has_pattern(wish.names);
+  if (!pattern) {
+    wish.options.streams = wish.names;
+    std::ranges::sort(wish.options.streams);
+    const auto repeated = std::ranges::unique(wish.options.streams);
+    wish.options.streams.erase(repeated.begin(), repeated.end());
+  } else {
+    TRY_ASSIGN(chosen, chosen_streams(client, wish.names));
+    if (wish.options.start.kind == TailStart::Kind::kCursor) {
+      wish.options.start = start_after(wish.options.start.cursor, chosen);
+    }
+    if (wish.options.follow) {
+      TRY_ASSIGN(tail, PatternTail::open(client, wish.names, std::move(wish.options),
+                                         [](std::string_view /*line*/) {}));
+      return std::move(tail);
+    }
+    if (chosen.empty()) {
+      return fail(Errc::kNotFound,
+                  fmt::format("no stream matches '{}'", fmt::join(wish.names, ",")));
+    }
+    for (const auto& [name, id] : chosen) wish.options.streams.push_back(name);
+  }
+  if (wish.reverse) return open_backwards(client, std::move(wish));
+  return client.tail(std::move(wish.options));
+}
+
+namespace {
+
+namespace json = boost::json;
+
+// Records that arrive together leave together.
+constexpr std::size_t kPieceBytes = std::size_t{64} << 10;
+// How often an idle reader looks whether its client is still there.
+constexpr std::chrono::milliseconds kIdleWait{250};
+// How often an idle client gets a sign of life, and its newest cursor.
+constexpr std::chrono::seconds kSignEvery{10};
+
+std::string gap_json(const Gap& gap) {
+  json::object out;
+  out["stream"] = gap.stream;
+  out["shard"] = gap.shard.value();
+  out["from"] = gap.from.value();
+  out["to"] = gap.to.value();
+  const std::string_view reason = errc_name(gap.reason);
+  out["reason"] = json::string(reason.data(), reason.size());
+  return json::serialize(out);
+}
+
+}  // namespace
+
+void RecordSender::run() {
+  exchange_.begin(options_.events ? "text/event-stream" : "application/x-ndjson");
+  // The client knows at once that it is connected, and where to resume if it loses the connection
+  // before the first record.
+  if (options_.events) exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.cursor()));
+  while (!enough() && exchange_.is_open()) {
+    const auto item = tail_.next(piece_.empty() ? kIdleWait : std::chrono::milliseconds(0));
+    if (!item) return fail_with(item.error());
+    if (std::holds_alternative<Tail::End>(*item)) break;
+    if (const auto* record = std::get_if<ReadRecord>(&*item)) {
+      take(*record);
+    } else if (const auto* gap = std::get_if<Gap>(&*item)) {
+      if (!piece_.empty()) flush(cursor_before(*gap));
+      tell("gap", gap_json(*gap));
+    } else {
+      rest(std::get<Tail::Idle>(*item));
+    }
+  }
+  flush(tail_.cursor());
+  if (options_.cursor) {
+    json::object line;
+    line["cursor"] = tail_.cursor();
+    exchange_.write(json::serialize(line) + "\n");
+  }
+  exchange_.end();
+}
+
+std::string RecordSender::cursor_before(const Gap& gap) const {
+  auto positions = net::parse_cursor(tail_.cursor());
+  if (!positions) return {};
+  (*positions)[{.stream = gap.stream_id, .shard = gap.shard}] = {.offset = gap.from};
+  return net::format_cursor(*positions);
+}
+
+void RecordSender::take(const ReadRecord& record) {
+  if (options_.events) piece_ += "data: ";
+  piece_ += json::serialize(intake::json_record(record));
+  piece_ += '\n';
+  ++sent_;
+  if (piece_.size() >= kPieceBytes) flush(tail_.cursor());
+}
+
+void RecordSender::flush(std::string_view cursor) {
+  if (piece_.empty()) return;
+  // The browser resumes after the last event whose end it has seen.
+  if (options_.events) piece_ += fmt::format("id: {}\n\n", cursor);
+  exchange_.write(piece_);
+  piece_.clear();
+  signed_at_ = std::chrono::steady_clock::now();
+}
+
+void RecordSender::tell(std::string_view event, std::string_view data) {
+  if (!options_.events) return;
+  exchange_.write(fmt::format("event: {}\ndata: {}\nid: {}\n\n", event, data, tail_.cursor()));
+}
+
+void RecordSender::rest(const Tail::Idle& idle) {
+  flush(tail_.cursor());
+  if (idle.stalled.has_value() != stalled_) {
+    stalled_ = idle.stalled.has_value();
+    json::object reason;
+    reason["reason"] = nullptr;
+    if (idle.stalled) reason["reason"] = idle.stalled->message();
+    tell("waiting", json::serialize(reason));
+  }
+  const auto now = std::chrono::steady_clock::now();
+  if (!options_.events || now - signed_at_ < kSignEvery) return;
+  signed_at_ = now;
+  // An event without data only moves the cursor, past records that did not match.
+  exchange_.write(fmt::format(": idle\nid: {}\n\n", tail_.cursor()));
+}
+
+// Lines end without the last chunk, so that the client knows that something is missing.
+void RecordSender::fail_with(const Error& error) {
+  // A node that stops ends the connection, and the client connects to another one.
+  if (!exchange_.is_open()) return exchange_.abort();
+  flush(tail_.cursor());
+  const std::string body = reply_to(error).body;
+  if (!options_.events) {
+    exchange_.write(body);
+    return exchange_.abort();
+  }
+  tell("error", std::string_view(body).substr(0, body.size() - 1));
+  exchange_.end();
+}
+
+namespace {
+
+// Records of each level over time, for a chart.
+class LevelChart {
+ public:
+  static constexpr std::size_t kRowsMax = 10'000;
+
+  // `step` is positive.
+  explicit LevelChart(TimeUs step) : step_(step) {}
+
+  // How records must be counted.
+  [[nodiscard]] CountBy by() const { return {.interval = step_, .level = true}; }
+  // Returns false if there are too many rows; not all records are counted then.
+  [[nodiscard]] bool add(const Counts& counts);
+  [[nodiscard]] boost::json::object json(bool complete) const;
+
+ private:
+  const TimeUs step_;
+  // By the start of each step, and the name of the level.
+  std::map<TimeUs, std::map<std::string_view, std::uint64_t>> rows_;
+};
+
+namespace json = boost::json;
+
+bool LevelChart::add(const Counts& counts) {
+  for (const auto& [group, records] : counts.records) {
+    if (rows_.size() >= kRowsMax && !rows_.contains(group.time)) return false;
+    rows_[group.time][group.level ? level_name(*group.level) : std::string_view("none")] += records;
+  }
+  return true;
+}
+
+json::object LevelChart::json(bool complete) const {
+  json::array rows;
+  for (const auto& [start, levels] : rows_) {
+    json::object counts;
+    for (const auto& [name, records] : levels) {
+      counts[json::string_view(name.data(), name.size())] = records;
+    }
+    json::object row;
+    row["time"] = rfc3339(start, Zone::kUtc);
+    row["levels"] = std::move(counts);
+    rows.push_back(std::move(row));
+  }
+  json::object out;
+  out["step_ms"] = step_ / 1000;
+  out["complete"] = complete;
+  out["rows"] = std::move(rows);
+  return out;
+}
+
+using Clock = std::chrono::steady_clock;
+
+constexpr std::chrono::milliseconds kWait{250};
+// A chart that comes late is of no use: it shows what was counted until then.
+constexpr std::chrono::seconds kChartMax{5};
+
+// Passes all counts to `take`, until that returns false. Returns false if it did not see all.
+template <class Take>
+Result<bool> visit(Exchange& exchange, Tail& tail, const CountBy& by, Take take) {
+  while (exchange.is_open()) {
+    TRY_ASSIGN(item, tail.next(kWait));
+    if (std::holds_alternative<Tail::End>(item)) return true;
+    if (!take(query::counts_in(by, item))) return false;
+  }
+  return false;
+}
+
+Result<std::optional<TimeUs>> step_of(const Request& request) {
+  const auto text = request.parameter("step");
+  if (!text) return std::nullopt;
+  const auto step = parse_duration(*text);
+  if (step && *step >= std::chrono::milliseconds(1)) return step->count();
+  return fail(Errc::kInvalidArgument,
+              fmt::format("step: '{}' must be a duration such as 10s or 1m", *text));
+}
+
+}  // namespace
+
+Replied count_records(const Backend& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  TRY(request.check_parameters({"query", "since", "until", "by", "step", "shard"}));
+  const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
+  TRY_ASSIGN(wish, record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent));
+  TRY_ASSIGN(step, step_of(request));
+  CountBy by;
+  if (step) by = LevelChart(*step).by();
+  if (const auto text = request.parameter("by")) {
+    if (step) return fail(Errc::kInvalidArgument, "use by or step, not both");
+    TRY_ASSIGN(parsed, RecordTally::parse_by(*text));
+    by = std::move(parsed);
+  }
+  wish.options.count = by;
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish)));
+  if (step) {
+    LevelChart chart(*step);
+    const auto until = Clock::now() + kChartMax;
+    TRY_ASSIGN(complete, visit(exchange, *tail, by, [&](const Counts& counts) {
+                 return chart.add(counts) && Clock::now() < until;
+               }));
+    return Reply{.body = boost::json::serialize(chart.json(complete)) + "\n"};
+  }
+  RecordTally tally(by);
+  TRY(visit(exchange, *tail, by, [&](const Counts& counts) {
+    tally.add(counts);
+    return true;
+  }));
+  return Reply{.type = "application/x-ndjson", .body = tally.json()};
+}
+
+Replied give_search_hint(const Backend& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  TRY(request.check_parameters({"query"}));
+  TRY_ASSIGN(wish, record_wish(request, 0, TimeOf::kAppend));
+  TRY_ASSIGN(query, query::Query::parse(request.parameter("query").value_or("")));
+  TRY_ASSIGN(streams, chosen_streams(backend.client, wish.names));
+  TailOptions where;
+  for (const auto& [name, id] : streams) where.streams.push_back(name);
+  const auto hint = search_hint(backend.client, where, query.asked_fields());
+  boost::json::object body;
+  body["hint"] = nullptr;
+  if (hint) body["hint"] = *hint;
+  return Reply{.body = boost::json::serialize(body) + "\n"};
+}
 
 namespace {
 

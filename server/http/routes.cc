@@ -14,7 +14,6 @@
 #include "server/access/access_table.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/handlers.h"
 #include "server/http/request.h"
 
 namespace lignum::server::http {

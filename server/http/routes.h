@@ -1,16 +1,61 @@
 #pragma once
 
+// Which handler answers which HTTP request.
+
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "raft/base/error.h"
 #include "server/access/access_table.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/handlers.h"
 #include "server/http/request.h"
 
 namespace lignum::server::http {
+
+// The handlers of the requests in docs/http.md. Each is called on a worker thread and may block.
+//
+// A handler returns the reply; or nothing if it has replied in parts (Exchange::begin). Errors
+// become JSON (reply_to).
+
+using Replied = Result<std::optional<Reply>>;
+
+// POST /v1/streams/NAME/records
+[[nodiscard]] Replied append_records(const Backend& backend, Exchange& exchange);
+// POST /v1/producers
+[[nodiscard]] Replied new_producer(const Backend& backend, Exchange& exchange);
+// GET /v1/streams/NAMES/records
+[[nodiscard]] Replied read_records(const Backend& backend, Exchange& exchange);
+// GET /v1/streams/NAMES/counts
+[[nodiscard]] Replied count_records(const Backend& backend, Exchange& exchange);
+// GET /v1/streams/NAMES/hint
+[[nodiscard]] Replied give_search_hint(const Backend& backend, Exchange& exchange);
+// GET /v1/streams
+[[nodiscard]] Replied list_streams(const Backend& backend, Exchange& exchange);
+// GET /v1/streams/NAME
+[[nodiscard]] Replied describe_stream(const Backend& backend, Exchange& exchange);
+// PUT /v1/streams/NAME
+[[nodiscard]] Replied create_stream(const Backend& backend, Exchange& exchange);
+// POST /v1/logs
+[[nodiscard]] Replied take_otlp_logs(const Backend& backend, Exchange& exchange);
+// POST /loki/api/v1/push
+[[nodiscard]] Replied take_loki_push(const Backend& backend, Exchange& exchange);
+// GET or POST /loki/api/v1/query, /query_range
+[[nodiscard]] Replied answer_loki_query(const Backend& backend, Exchange& exchange);
+// GET /loki/api/v1/tail
+[[nodiscard]] Replied follow_loki_lines(const Backend& backend, Exchange& exchange);
+// GET or POST /loki/api/v1/labels, /series and others
+[[nodiscard]] Replied answer_loki_index(const Backend& backend, Exchange& exchange);
+// GET /v1/cluster
+[[nodiscard]] Replied show_cluster(const Backend& backend, Exchange& exchange);
+// GET /livez, /readyz, /metrics
+[[nodiscard]] Replied show_alive(const Backend& backend, Exchange& exchange);
+[[nodiscard]] Replied show_ready(const Backend& backend, Exchange& exchange);
+[[nodiscard]] Replied show_metrics(const Backend& backend, Exchange& exchange);
+// GET /
+[[nodiscard]] Replied show_page(const Backend& backend, Exchange& exchange);
 
 struct Route {
   std::string_view method;

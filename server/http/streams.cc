@@ -17,15 +17,15 @@
 
 #include <fmt/format.h>
 #include "net/client/client.h"
-#include "net/reading/stream_json.h"
+#include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/access_log.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/handlers.h"
 #include "server/http/request.h"
+#include "server/http/routes.h"
+#include "server/process/access_log.h"
 
 namespace lignum::server::http {
 

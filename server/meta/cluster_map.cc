@@ -3,11 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <optional>
 #include <set>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -15,7 +17,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
-#include "server/meta/replica_placement.h"
+#include "server/meta/placement.h"
 
 namespace lignum::server {
 
@@ -181,6 +183,26 @@ void ClusterMap::restore_nodes(std::vector<net::NodeRoute> nodes, NodeId next_no
 
 void ClusterMap::restore_group(GroupId group, net::GroupRoute route) {
   groups_.insert_or_assign(group, std::move(route));
+}
+
+bool is_cluster_token(std::string_view text) {
+  constexpr std::size_t kDigits = 64;
+  return text.size() == kDigits && std::ranges::all_of(text, [](char c) {
+           return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
+         });
+}
+
+Result<void> check_cluster_token(std::string_view known, std::string_view shown) {
+  if (known.empty()) return {};
+  // Volatile, so that the loop is not left at the first difference.
+  volatile unsigned difference = known.size() == shown.size() ? 0 : 1;
+  for (std::size_t i = 0; i < std::min(known.size(), shown.size()); ++i) {
+    difference = difference | static_cast<unsigned>(known[i] ^ shown[i]);
+  }
+  if (difference == 0) return {};
+  return fail(Errc::kPermissionDenied,
+              "it does not have the cluster's token: copy the file 'token' from the data directory "
+              "of another node to that of this one, and start it again");
 }
 
 }  // namespace lignum::server

@@ -18,7 +18,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/meta/replica_placement.h"
+#include "server/meta/placement.h"
 
 namespace lignum::server {
 
@@ -78,5 +78,17 @@ class ClusterMap {
   net::GroupRoutes groups_;
   std::set<GroupId> changed_;
 };
+
+// The secret by which the nodes of a cluster know each other. Pure.
+//
+// Each node has it in its data directory (server/process/credentials.h), and the keys of encrypted
+// connections follow from it. Group 0 keeps the first one, for nodes that had none.
+
+// 64 hexadecimal digits in lower case: 32 random bytes.
+[[nodiscard]] bool is_cluster_token(std::string_view text);
+
+// kPermissionDenied unless `shown` is the token `known`. The time that it takes does not depend on
+// the digits. As long as a node knows no token it accepts everybody.
+[[nodiscard]] Result<void> check_cluster_token(std::string_view known, std::string_view shown);
 
 }  // namespace lignum::server

@@ -21,9 +21,9 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/meta/cluster_token.h"
+#include "server/meta/cluster_map.h"
 #include "server/meta/meta_state.h"
-#include "server/meta/stream_name.h"
+#include "server/meta/stream_settings.h"
 #include "storage/format/byte_order.h"
 #include "storage/node/state_store.h"
 

@@ -22,10 +22,8 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
-#include "server/meta/cluster_token.h"
+#include "server/meta/cluster_map.h"
 #include "server/meta/placement.h"
-#include "server/meta/replica_placement.h"
-#include "server/meta/stream_name.h"
 #include "server/meta/stream_settings.h"
 #include "storage/format/record_batch.h"
 

@@ -79,7 +79,7 @@ struct ChangeStreamCommand {
   std::optional<std::int64_t> retention_bytes;
 };
 
-// Payloads of kCommand entries. The caller has checked names and counts (stream_name.h); apply
+// Payloads of kCommand entries. The caller has checked names and counts (stream_settings.h); apply
 // checks them again.
 [[nodiscard]] Payload encode_init_cluster(const InitClusterCommand& command);
 [[nodiscard]] Payload encode_create_stream(const CreateStreamCommand& command);

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/peer/size_messages.h"
+#include "net/peer/peer_message.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {

@@ -7,7 +7,7 @@
 #include <span>
 #include <vector>
 
-#include "net/peer/size_messages.h"
+#include "net/peer/peer_message.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -16,7 +16,7 @@ namespace lignum::server {
 // of the whole stream, on whatever node they are, and no more than necessary.
 //
 // Owned by the meta group and used while it leads, on its lane. Pure: the leaders of the data
-// groups report the sizes of their shards, and get the decisions back (net/peer/size_messages.h).
+// groups report the sizes of their shards, and get the decisions back (net/peer/peer_message.h).
 // A stream gets its next decision only when the reports show that the last one was carried out, so
 // a record is never counted after its deletion was decided. A shard that is not reported counts as
 // empty: that deletes less.

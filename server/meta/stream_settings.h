@@ -1,14 +1,43 @@
 #pragma once
 
-// The requested settings of a new stream. Pure.
+// Checks the names and settings of streams.
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string_view>
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 
 namespace lignum::server {
+
+// Checks the name, the number of shards and the retention of a stream. Names follow Kafka's rules
+// for topics, and new ones must not begin with '-' or '__'.
+
+inline constexpr std::size_t kStreamNameBytesMax = 249;
+inline constexpr std::uint32_t kShardsPerStreamMax = 1024;
+// Limit for the streams of a cluster.
+inline constexpr std::size_t kStreamsMax = 50'000;
+
+// Streams, users and consumer groups follow the same rules. `what` names the kind in the message.
+[[nodiscard]] Result<void> check_name(std::string_view what, std::string_view name);
+[[nodiscard]] Result<void> check_new_name(std::string_view what, std::string_view name);
+
+// Valid: [A-Za-z0-9._-]{1,249}, but not "." or "..". Otherwise kInvalidArgument. The message does
+// not repeat bytes that a terminal could interpret as commands.
+[[nodiscard]] Result<void> check_stream_name(std::string_view name);
+
+// The check for a new stream of a user. The name must also not begin with '-', because command
+// lines take that for a flag, nor with '__', which marks internal streams. Older entries and images
+// may contain such names; they stay valid.
+[[nodiscard]] Result<void> check_new_stream_name(std::string_view name);
+
+// Valid: 1 .. kShardsPerStreamMax.
+[[nodiscard]] Result<void> check_shard_count(std::uint32_t shards);
+
+// Valid: -1 (no limit) and 0 or more. `field` names the setting in the message.
+[[nodiscard]] Result<void> check_retention(std::string_view field, std::int64_t value);
 
 // Absent settings were not requested.
 struct StreamSettings {

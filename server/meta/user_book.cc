@@ -20,7 +20,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/meta/stream_name.h"
+#include "server/meta/stream_settings.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::server {

@@ -4,19 +4,47 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include "net/peer/node_news.h"
+#include "net/peer/peer_message.h"
+#include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "storage/format/file.h"
 
 namespace lignum::server {
+
+// The addresses of the other nodes, in the file `addresses` of the data directory.
+//
+// The catalogue has them, too. But a node can read its newest entries only after group 0 has a
+// leader, and for that it has to find the others.
+
+// host:port of nodes.
+using NodeAddresses = std::vector<std::pair<NodeId, std::string>>;
+
+// Used by App: at boot, and later by the main thread.
+class AddressFile {
+ public:
+  // `root` must outlive this object.
+  explicit AddressFile(storage::Directory& root) : root_(root) {}
+
+  // Returns nothing if there is no file. Skips lines that make no sense: an address that is missing
+  // or wrong costs time, not data.
+  [[nodiscard]] Result<NodeAddresses> load();
+  // Replaces the file durably, unless it has these addresses already.
+  [[nodiscard]] Result<void> store(NodeAddresses addresses);
+
+ private:
+  storage::Directory& root_;
+  NodeAddresses stored_;
+};
 
 // The addresses of all nodes, and where else a node may be found if its address is out of date.
 //
 // Every node counts its starts and reports its address with that number, so of two addresses the
 // one with the higher number is right, whoever passed it on. Nodes exchange what they know
-// (net/peer/node_news.h): a node that reaches one member finds all others, also if every address
+// (net/peer/peer_message.h): a node that reaches one member finds all others, also if every address
 // has changed. May be used from any thread.
 class AddressBook {
  public:

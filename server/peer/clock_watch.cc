@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/peer/node_news.h"
+#include "net/peer/peer_message.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"

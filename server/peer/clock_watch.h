@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "net/peer/node_news.h"
+#include "net/peer/peer_message.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
@@ -23,9 +23,9 @@ struct ClockOffset {
 
 // Compares the wall clocks of the nodes, to find those that are wrong.
 //
-// Nodes send each other readings of their clocks (net/peer/node_news.h). A reading may have been on
-// its way for up to the whole round trip, so the clocks are taken to be as close as that allows: a
-// slow network never looks like a wrong clock. The right time is the median of all clocks, this
+// Nodes send each other readings of their clocks (net/peer/peer_message.h). A reading may have been
+// on its way for up to the whole round trip, so the clocks are taken to be as close as that allows:
+// a slow network never looks like a wrong clock. The right time is the median of all clocks, this
 // node's included. Without a majority near it nobody knows which clocks are wrong, and all that
 // differ count. May be used from any thread.
 class ClockWatch {

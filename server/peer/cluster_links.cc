@@ -12,20 +12,18 @@
 #include <utility>
 #include <vector>
 
-#include "net/peer/node_news.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/tls/tls_client.h"
+#include "net/tls/tls_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/group/group_host.h"
 #include "server/group/meta_group.h"
-#include "server/meta/cluster_token.h"
-#include "server/peer/address_file.h"
-#include "server/peer/peer_hello.h"
+#include "server/meta/cluster_map.h"
+#include "server/peer/address_book.h"
 #include "server/peer/peer_inlet.h"
 #include "server/peer/peer_link.h"
 

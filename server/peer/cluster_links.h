@@ -13,11 +13,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/peer/node_news.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
-#include "net/tls/tls_client.h"
+#include "net/tls/tls_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -26,11 +25,10 @@
 #include "server/base/ports.h"
 #include "server/group/group_host.h"
 #include "server/peer/address_book.h"
-#include "server/peer/address_file.h"
 #include "server/peer/clock_watch.h"
+#include "server/peer/join.h"
 #include "server/peer/peer_inlet.h"
-#include "server/peer/peers.h"
-#include "server/peer/start_number.h"
+#include "server/peer/peer_link.h"
 
 namespace lignum::server {
 

@@ -10,11 +10,14 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/connect.hpp>
 #include <boost/asio/detail/socket_option.hpp>
+#include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/system/error_code.hpp>
 #include <chrono>
+#include <cstddef>
 #include <exception>
 #include <functional>
 #include <memory>
@@ -30,7 +33,6 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/peer/peer_outlet.h"
-#include "server/peer/peer_queue.h"
 
 namespace lignum::server {
 
@@ -259,6 +261,53 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
         fmt::format("node {} cannot be reached at {}: no answer", self->to_.value(), address));
   }
   co_return End::kSilent;
+}
+
+Peers::Peers(const Options& options, const std::vector<boost::asio::io_context*>& lanes)
+    : lanes_(lanes.size()) {
+  for (std::size_t i = 0; i < lanes.size(); ++i) {
+    lanes_[i].parts =
+        std::make_unique<PeerLink::Parts>(PeerLink::Parts{.lane = *lanes[i],
+                                                          .hello = options.hello,
+                                                          .places_of = options.places_of,
+                                                          .answered = options.answered,
+                                                          .news = options.news,
+                                                          .lost = options.lost,
+                                                          .gone = options.gone,
+                                                          .outdated = options.outdated,
+                                                          .protection = options.protection,
+                                                          .report = options.report,
+                                                          .counters = counters_});
+    // One report is enough, and the first lane greets every node.
+    if (i != 0) lanes_[i].parts->report = [](const std::string&) {};
+  }
+}
+
+PeerLink* Peers::link_to(Lane& lane, NodeId node) {
+  if (lane.stopped) return nullptr;
+  std::shared_ptr<PeerLink>& link = lane.links[node];
+  if (!link) link = std::make_shared<PeerLink>(*lane.parts, node);
+  return link.get();
+}
+
+void Peers::send(std::size_t lane, const net::PeerMessage& message) {
+  if (PeerLink* const link = link_to(lanes_.at(lane), message.to().node)) link->send(message);
+}
+
+void Peers::greet(NodeId node) {
+  Lane& first = lanes_.front();
+  boost::asio::post(first.parts->lane, [&first, node] {
+    if (PeerLink* const link = link_to(first, node)) link->greet();
+  });
+}
+
+void Peers::stop() {
+  for (Lane& lane : lanes_) {
+    boost::asio::post(lane.parts->lane, [&lane] {
+      lane.stopped = true;
+      for (const auto& [node, link] : lane.links) link->close();
+    });
+  }
 }
 
 }  // namespace lignum::server

@@ -10,7 +10,7 @@
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "server/base/ports.h"
-#include "server/base/read_waiters.h"
+#include "server/base/waiters.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {

@@ -18,7 +18,7 @@
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "raft/recovery.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 
 namespace lignum::server {
 

@@ -1,18 +1,64 @@
 #pragma once
 
 #include <cstddef>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/output.h"
 #include "server/base/ports.h"
-#include "server/replica/recent_entries.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {
+
+// The newest entries of a replica's log, in memory, so that followers can be served without reading
+// the disk. It has all entries that are not applied yet, and as many applied ones as fit the limit.
+//
+// A part of a replica; called from its lane. The entries are consecutive and end with the last
+// staged entry. Payloads are shared with the log's own cache. The core bounds the entries that are
+// not applied (uncommitted_bytes_max and the window of a leader).
+class RecentEntries {
+ public:
+  struct Item {
+    Entry entry;
+    // The group chain after this entry.
+    Hash128 chain;
+  };
+
+  [[nodiscard]] bool empty() const { return items_.empty(); }
+  // Index of the first entry. Precondition: !empty().
+  [[nodiscard]] Index first() const { return items_.front().entry.header.index; }
+  // Returns null if the entry is not here. The pointer is valid until the next change.
+  [[nodiscard]] const Item* find(Index index) const;
+  // Returns entries from `from` to at most `to`: as many as fit `bytes_max`, but at least one.
+  // Precondition: `from` is here.
+  [[nodiscard]] std::vector<Entry> copy(Index from, Index to, std::size_t bytes_max) const;
+
+  // Adds the next entry. CHECKs that it follows the last one, unless this is empty.
+  void append(const Entry& entry, const Hash128& chain);
+  void truncate_after(Index last_kept);
+  void clear();
+  // All entries up to `applied` are applied. Removes the oldest of them until the rest takes at
+  // most `bytes_max`, counted as in entry_weight().
+  void release(Index applied, std::size_t bytes_max);
+
+ private:
+  void pop_front();
+
+  std::deque<Item> items_;
+  // Number and bytes of the applied items, which are at the front.
+  std::size_t applied_ = 0;
+  std::size_t applied_bytes_ = 0;
+};
+
+// The bytes that an entry counts in the limit of a message.
+[[nodiscard]] std::size_t entry_weight(const Entry& entry);
+// Removes entries from the end until the rest fits `bytes_max` or only one is left.
+void trim_to(std::vector<Entry>& entries, std::size_t bytes_max);
 
 // Gets old entries for followers, from memory if possible, otherwise from the log on disk.
 //

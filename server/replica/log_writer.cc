@@ -14,7 +14,6 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
-#include "raft/base/shortage.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"

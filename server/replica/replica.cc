@@ -13,7 +13,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/peer/member_messages.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
@@ -27,14 +26,13 @@
 #include "raft/messages.h"
 #include "raft/output.h"
 #include "server/base/ports.h"
-#include "server/base/read_waiters.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
-#include "server/replica/append_clock.h"
+#include "server/replica/clocks.h"
 #include "server/replica/disk_watch.h"
 #include "server/replica/upkeep.h"
 #include "server/snapshot/checkpoints.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {

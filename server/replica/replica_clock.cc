@@ -17,8 +17,7 @@
 #include "raft/messages.h"
 #include "raft/output.h"
 #include "server/base/ports.h"
-#include "server/replica/append_clock.h"
-#include "server/replica/confirmed_clock.h"
+#include "server/replica/clocks.h"
 #include "server/replica/replica.h"
 #include "storage/log/log.h"
 

@@ -9,7 +9,7 @@
 #include <span>
 #include <vector>
 
-#include "net/peer/member_messages.h"
+#include "net/peer/peer_message.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"

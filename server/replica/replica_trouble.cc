@@ -10,7 +10,6 @@
 
 #include <fmt/format.h>
 #include "raft/base/error.h"
-#include "raft/base/shortage.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"

@@ -1,4 +1,3 @@
-#include "server/service/append.h"
 
 #include <expected>
 #include <memory>
@@ -12,7 +11,7 @@
 #include "server/group/requests.h"
 #include "server/router.h"
 #include "server/service/call.h"
-#include "server/service/lookup.h"
+#include "server/service/services.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum::server {

@@ -1,5 +1,7 @@
 #include "server/service/call.h"
 
+#include <fmt/format.h>
+
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -8,10 +10,17 @@
 #include <string_view>
 
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "raft/options.h"
 #include "server/group/requests.h"
+#include "server/router.h"
+#include "server/service/rights.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/record_batch.h"
+#include "storage/log/frame_codec.h"
 
 namespace lignum::server {
 
@@ -51,6 +60,92 @@ std::string chain_bytes(const Hash128& chain) {
   std::string text(bytes.size(), '\0');
   std::memcpy(text.data(), bytes.data(), bytes.size());
   return text;
+}
+
+// The sizes of the product in one line, each of which must fit into the next:
+// a record into a batch, a batch into what a group may hold uncommitted, that into what a flush may
+// have under way when the power fails, a batch into a message, all of it into a segment. Nothing
+// here runs: a change that breaks the order does not compile.
+
+inline constexpr raft::Options kCore;
+inline constexpr net::MessageLimits kMessage;
+
+static_assert(kRecordBytesMax <= kBatchBytesMax);
+static_assert(kBatchBytesMax <= storage::kPayloadBytesMax);
+static_assert(kBatchBytesMax + raft::kEntryOverheadBytes <= kCore.uncommitted_bytes_max);
+
+// What the core counts for an entry is at least what it takes on disk, so that its bound holds for
+// the bytes of a torn tail too. An entry over the bound goes through alone.
+static_assert(storage::kEnvelopeBytes + storage::kEntryHeaderBytes + storage::kFrameAlignment <=
+              raft::kEntryOverheadBytes);
+static_assert(kCore.uncommitted_bytes_max + kBatchBytesMax <= storage::kInFlightWindowMax);
+
+static_assert(kBatchBytesMax + kMessage.header_bytes_max + net::kPrefixBytes <=
+              kMessage.message_bytes_max);
+static_assert(kCore.uncommitted_bytes_max <= kMessage.message_bytes_max);
+static_assert(kMessage.message_bytes_max <= storage::kSegmentBytesMax);
+
+Result<GroupId> find_group(const Router& router, ShardKey shard) {
+  const auto table = router.table();
+  if (const auto group = table->group_of(shard)) return *group;
+  if (table->too_old_for(shard.stream) && !router.alone()) {
+    return fail(Errc::kUnavailable, fmt::format("stream {} is not known on this node yet; retry",
+                                                shard.stream.value()));
+  }
+  if (table->find(shard.stream) == nullptr) {
+    return fail(Errc::kNotFound, fmt::format("no stream has the id {}", shard.stream.value()));
+  }
+  return fail(Errc::kNotFound,
+              fmt::format("stream {} has no shard {}", shard.stream.value(), shard.shard.value()));
+}
+
+Result<void> check_producer(const Router& router, ProducerId producer) {
+  const ProducerId end = router.producers_end();
+  if (producer < end || is_content_id(producer)) return {};
+  if (router.alone()) {
+    return fail(
+        Errc::kUnknownProducer,
+        fmt::format("producer {} does not exist, only ids below {} do; request a producer id",
+                    producer.value(), end.value()));
+  }
+  return fail(Errc::kUnavailable,
+              fmt::format("producer {} is not known on this node yet; retry", producer.value()));
+}
+
+void encode_stream(const net::StreamRoute& stream, wire::StreamInfo& info) {
+  info.set_id(stream.id.value());
+  info.set_name(stream.name);
+  std::uint32_t number = 0;
+  for (const GroupId group : stream.shards) {
+    wire::ShardPlacement& placement = *info.add_shards();
+    placement.set_shard(number++);
+    placement.set_group(group.value());
+  }
+  info.set_retention_ms(stream.retention_ms);
+  info.set_retention_bytes(stream.retention_bytes);
+  info.set_created_us(stream.created);
+}
+
+bool StreamsPage::add(const net::StreamRoute& stream) {
+  wire::StreamInfo& info = *streams_.Add();
+  encode_stream(stream, info);
+  const std::size_t bytes = info.ByteSizeLong();
+  if (streams_.size() > 1 && bytes_ + bytes > kBytesMax) {
+    streams_.RemoveLast();
+    return false;
+  }
+  bytes_ += bytes;
+  return true;
+}
+
+bool StreamsPage::add_after(const net::RoutingTable& table, std::string_view after,
+                            const StreamFilter& visible) {
+  bool full = false;
+  table.visit_after(after, [&](const net::StreamRoute& stream) {
+    full = visible(stream.name) && !add(stream);
+    return !full;
+  });
+  return full;
 }
 
 }  // namespace lignum::server

@@ -12,19 +12,13 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/router.h"
-#include "server/service/append.h"
 #include "server/service/call.h"
-#include "server/service/cluster.h"
 #include "server/service/node.h"
 #include "server/service/rates.h"
-#include "server/service/read.h"
-#include "server/service/read_group.h"
 #include "server/service/rights.h"
-#include "server/service/routing.h"
-#include "server/service/streams.h"
-#include "server/service/users.h"
+#include "server/service/services.h"
 
 namespace lignum::server {
 

@@ -7,8 +7,8 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "server/access/access_table.h"
+#include "server/access/caller.h"
 #include "server/access/rate_limits.h"
-#include "server/caller.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 

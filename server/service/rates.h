@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <optional>
 
+#include "server/access/caller.h"
 #include "server/access/rate_limits.h"
-#include "server/caller.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 

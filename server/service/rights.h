@@ -13,7 +13,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/router.h"
 
 namespace lignum::server {

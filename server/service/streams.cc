@@ -1,4 +1,3 @@
-#include "server/service/streams.h"
 
 #include <algorithm>
 #include <atomic>
@@ -19,11 +18,11 @@
 #include "server/group/data_group.h"
 #include "server/group/meta_group.h"
 #include "server/group/requests.h"
-#include "server/meta/stream_name.h"
+#include "server/meta/stream_settings.h"
 #include "server/router.h"
 #include "server/service/call.h"
-#include "server/service/lookup.h"
 #include "server/service/rights.h"
+#include "server/service/services.h"
 
 namespace lignum::server {
 

@@ -1,4 +1,3 @@
-#include "server/service/users.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -16,12 +15,13 @@
 #include "server/access/access_table.h"
 #include "server/group/meta_group.h"
 #include "server/group/requests.h"
-#include "server/meta/stream_name.h"
+#include "server/meta/stream_settings.h"
 #include "server/meta/user_book.h"
 #include "server/router.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/node.h"
+#include "server/service/services.h"
 
 namespace lignum::server {
 

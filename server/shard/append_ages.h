@@ -22,7 +22,7 @@ struct AgeNote {
 // The age of a group's records in confirmed time, for retention by age.
 //
 // Append times order records, but come from wall clocks, which may be wrong by years. Confirmed
-// time is counted by monotonic clocks (server/replica/confirmed_clock.h) and starts at 0 in every
+// time is counted by monotonic clocks (server/replica/clocks.h) and starts at 0 in every
 // group. From time to time the leader commits a note: "all records with stamps up to S were
 // appended by the confirmed time C". The first note that covers a record gives its age. The record
 // may be older than that, so retention may be late by the distance of two notes, but is never

@@ -24,7 +24,7 @@
 #include "server/shard/append_ages.h"
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_records.h"
-#include "storage/format/chain.h"
+#include "storage/format/checksums.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/state_store.h"
 

@@ -1,6 +1,10 @@
 #include "server/snapshot/snapshot_sender.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -8,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -19,14 +22,25 @@
 #include "raft/output.h"
 #include "raft/progress.h"
 #include "server/base/ports.h"
+#include "server/base/state_machine.h"
 #include "server/snapshot/checkpoints.h"
-#include "server/snapshot/configured_state.h"
 #include "storage/format/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
 #include "storage/node/image_transfer.h"
 
 namespace lignum::server {
+
+bool TransferPace::take(std::size_t bytes, std::int64_t now_us) {
+  if (rate_ == 0) return true;
+  const auto cost = static_cast<std::int64_t>(bytes * std::uint64_t{1'000'000} / rate_);
+  std::int64_t paid_at = paid_at_us_.load(std::memory_order_relaxed);
+  do {
+    if (paid_at > now_us + kBurstUs) return false;
+  } while (!paid_at_us_.compare_exchange_weak(paid_at, std::max(paid_at, now_us) + cost,
+                                              std::memory_order_relaxed));
+  return true;
+}
 
 namespace {
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -17,18 +18,39 @@
 #include "raft/output.h"
 #include "server/base/ports.h"
 #include "server/snapshot/checkpoints.h"
-#include "server/snapshot/transfer_pace.h"
 #include "storage/log/log.h"
 #include "storage/node/image_transfer.h"
 
 namespace lignum::server {
+
+// The rate limit for the snapshots that a node sends, for all groups and followers together. It
+// leaves disk and network capacity for appends. A leaky bucket (GCRA, ITU-T I.371 annex A) with a
+// burst of a tenth of a second. May be called from any thread.
+class TransferPace {
+ public:
+  static constexpr std::uint64_t kBytesPerSecond = std::uint64_t{100} << 20;
+
+  // 0: unlimited.
+  explicit TransferPace(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
+
+  // Returns true if `bytes` may be sent now. If false, ask again later. `now_us` is the monotonic
+  // time.
+  [[nodiscard]] bool take(std::size_t bytes, std::int64_t now_us);
+
+ private:
+  static constexpr std::int64_t kBurstUs = 100'000;
+
+  const std::uint64_t rate_;
+  // When the bytes sent so far are within the rate.
+  std::atomic<std::int64_t> paid_at_us_ = 0;
+};
 
 // Sends snapshots to followers: the leader's newest image, and what is left of the log up to it
 // (rule D3). Followers request the pieces (net/peer/snapshot_messages.h). One piece per follower is
 // read at a time, so the memory is bounded by the number of members.
 //
 //     want ── open the image ── offer, repeated until the first pull
-//             pull ── read ── piece, within the rate limit of the node (transfer_pace.h)
+//             pull ── read ── piece, within the rate limit of the node (snapshot_sender.h)
 //
 // A transfer has succeeded when the core has left the state kSnapshot for the follower. It fails
 // after kIdleTicks without a pull; the core then requests it again.

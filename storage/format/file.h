@@ -12,14 +12,17 @@
 //   - The size of a file is durable with the bytes that extended it.
 //   - After a failed sync, or a write that failed with kIo, nothing is known about the bytes
 //     concerned, now or later: the caller stops the process and never retries. A write that failed
-//     for a shortage (raft/base/shortage.h) can be repeated as a whole.
+//     for a shortage (raft/base/error.h) can be repeated as a whole.
 //
 // Paths are relative to a Directory, one component each; nothing climbs out of it.
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <memory>
+#include <new>
 #include <optional>
 #include <span>
 #include <string>
@@ -119,5 +122,62 @@ class Directory {
 // Replaces a small file durably: after a crash it has the old bytes or the new ones. NAME.tmp is
 // used meanwhile.
 [[nodiscard]] Result<void> replace_file(Directory& directory, const std::string& name, Bytes bytes);
+
+// Memory that is aligned for direct writes (O_DIRECT).
+
+[[nodiscard]] constexpr std::size_t round_up_to_block(std::size_t bytes) {
+  return (bytes + kBlockBytes - 1) / kBlockBytes * kBlockBytes;
+}
+
+// A buffer of whole blocks at a block-aligned address. Movable. Used by one thread at a time.
+class AlignedBuffer {
+ public:
+  AlignedBuffer() = default;
+  // Filled with zeros. `bytes` is rounded up to whole blocks.
+  explicit AlignedBuffer(std::size_t bytes) : AlignedBuffer(for_overwrite(bytes)) {
+    std::fill_n(memory_.get(), size_, std::byte{0});
+  }
+  // The same without the zeros: the caller must write every byte that it uses.
+  [[nodiscard]] static AlignedBuffer for_overwrite(std::size_t bytes) {
+    AlignedBuffer buffer;
+    buffer.size_ = round_up_to_block(bytes);
+    if (buffer.size_ != 0) {
+      buffer.memory_.reset(new (std::align_val_t{kBlockBytes}) std::byte[buffer.size_]);
+    }
+    return buffer;
+  }
+
+  [[nodiscard]] std::size_t size() const { return size_; }
+  [[nodiscard]] std::span<std::byte> span() { return {memory_.get(), size_}; }
+  [[nodiscard]] Bytes bytes() const { return {memory_.get(), size_}; }
+
+ private:
+  struct Free {
+    void operator()(std::byte* memory) const {
+      ::operator delete[](memory, std::align_val_t{kBlockBytes});
+    }
+  };
+  std::unique_ptr<std::byte[], Free> memory_;
+  std::size_t size_ = 0;
+};
+
+// Reading of files that hold two copies of their data: a block that the disk cannot read must not
+// hide the other copy.
+
+struct RefusedBlock {
+  std::uint64_t position = 0;
+  Error error;
+};
+// A failing disk may need seconds for each unreadable block, so a read gives up after this many.
+inline constexpr std::size_t kRefusedBlocksMax = 32;
+
+// Fills `out` from `position`, which must be the start of a block. Bytes after the end of the file
+// are zeros. If the disk fails to read the whole range, each block is read separately. Blocks that
+// still fail are filled with zeros and returned in order; the caller must not assume that they
+// contain no newer data. kIo if there are more than kRefusedBlocksMax of them; other errors of the
+// read are returned.
+[[nodiscard]] Result<std::vector<RefusedBlock>> read_readable_blocks(const File& file,
+                                                                     std::uint64_t position,
+                                                                     std::span<std::byte> out);
 
 }  // namespace lignum::storage

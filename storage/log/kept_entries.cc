@@ -14,7 +14,6 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"

@@ -31,7 +31,7 @@ class FlushJob {
  public:
   virtual ~FlushJob() = default;
   // An error means that a write or sync of live data failed: the caller must stop the process.
-  // After a shortage (raft/base/shortage.h) a job of take_flush() may be called again: it continues
+  // After a shortage (raft/base/error.h) a job of take_flush() may be called again: it continues
   // where it stopped.
   virtual Result<void> run() = 0;
 };

@@ -5,7 +5,7 @@
 #include <variant>
 
 #include "raft/base/error.h"
-#include "storage/format/aligned_buffer.h"
+#include "storage/format/file.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_writer.h"
 #include "storage/log/segmented_log.h"

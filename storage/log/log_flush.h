@@ -12,7 +12,6 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"

@@ -19,7 +19,6 @@
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/kept_entries.h"
@@ -27,7 +26,6 @@
 #include "storage/log/log_stage.h"
 #include "storage/log/log_survey.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_header.h"
 #include "storage/log/segmented_log.h"
 
 namespace lignum::storage {

@@ -14,15 +14,12 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/kept_entries.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_header.h"
 #include "storage/log/segment_index.h"
 
 namespace lignum::storage {

@@ -23,11 +23,9 @@
 #include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_header.h"
 #include "storage/log/segment_index.h"
 
 namespace lignum::storage {

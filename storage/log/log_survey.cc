@@ -20,12 +20,10 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/kept_entries.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_header.h"
 #include "storage/log/segmented_log.h"
 #include "storage/log/tail_scan.h"
 

@@ -19,12 +19,10 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/format/file.h"
-#include "storage/format/readable_blocks.h"
-#include "storage/log/frame_format.h"
+#include "storage/log/frame_codec.h"
 #include "storage/log/log_mark.h"
 
 namespace lignum::storage {

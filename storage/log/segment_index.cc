@@ -16,8 +16,8 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
-#include "storage/log/frame_format.h"
+#include "storage/format/checksums.h"
+#include "storage/log/frame_codec.h"
 
 namespace lignum::storage {
 

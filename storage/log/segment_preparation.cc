@@ -11,7 +11,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 #include "storage/log/manifest.h"
 

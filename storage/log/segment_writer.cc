@@ -9,7 +9,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 
 namespace lignum::storage {

@@ -12,7 +12,6 @@
 #include <span>
 
 #include "raft/base/payload.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 
 namespace lignum::storage {

@@ -3,7 +3,7 @@
 // The log of one group in a directory of its own.
 //
 //     manifest               the live segments, in order (manifest.h)
-//     <segment id>.seg       a segment (frame_format.h)
+//     <segment id>.seg       a segment (frame_codec.h)
 //     manifest.new, other    debris: what a crash left half made; removed at boot
 //
 // The life of a segment. It is *prepared* in the background (segment_preparation.h), so that later
@@ -48,7 +48,6 @@
 #include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/kept_entries.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"

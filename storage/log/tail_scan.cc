@@ -18,7 +18,6 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/manifest.h"
 
 namespace lignum::storage {

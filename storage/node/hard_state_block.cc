@@ -12,7 +12,7 @@
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/format/file.h"
 
 namespace lignum::storage {

@@ -20,9 +20,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
-#include "storage/format/readable_blocks.h"
 #include "storage/node/hard_state_block.h"
 
 namespace lignum::storage {

@@ -13,11 +13,9 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/format/file.h"
-#include "storage/format/readable_blocks.h"
 
 namespace lignum::storage {
 

@@ -21,7 +21,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/format/file.h"
 
 namespace lignum::storage {

@@ -14,13 +14,11 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
 #include "storage/node/image_transfer.h"
 #include "storage/node/snapshot_image.h"
-#include "storage/scrub/scrub_file.h"
 #include "storage/scrub/scrub_report.h"
 #include "storage/scrub/scrub_segment.h"
 

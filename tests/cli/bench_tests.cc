@@ -13,16 +13,9 @@
 #include <vector>
 
 #include "cli/bench.h"
-#include "cli/bench/ack_ledger.h"
-#include "cli/bench/append_load.h"
-#include "cli/bench/bench_streams.h"
-#include "cli/bench/histogram.h"
 #include "cli/bench/limit_rig.h"
-#include "cli/bench/read_load.h"
-#include "cli/bench/tally.h"
-#include "cli/bench/value_text.h"
+#include "cli/bench/node_load.h"
 #include "cli/bench/workload.h"
-#include "cli/bench_report.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"

@@ -1,6 +1,6 @@
 // What `logctl cluster watch` finds in successive reports.
 
-#include "cli/cluster_changes.h"
+#include "cli/cluster_status.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

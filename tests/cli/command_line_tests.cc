@@ -14,8 +14,7 @@
 
 #include "cli/bench.h"
 #include "cli/command_line.h"
-#include "cli/completion_words.h"
-#include "cli/list_format.h"
+#include "cli/completion.h"
 #include "cli/options.h"
 #include "cli/record_printer.h"
 #include "cli/terminal.h"

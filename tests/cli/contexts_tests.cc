@@ -10,15 +10,12 @@
 #include <utility>
 #include <vector>
 
-#include "cli/context_verbs.h"
 #include "cli/contexts.h"
-#include "cli/cursor_file.h"
 #include "cli/exit_code.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
 #include "cli/text_file.h"
-#include "net/client/endpoint_text.h"
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

@@ -27,7 +27,6 @@
 #include "cli/follow/folders.h"
 #include "cli/follow/follow_state.h"
 #include "cli/follow/followed_file.h"
-#include "cli/follow/line_cutter.h"
 #include "cli/follow/log_file.h"
 #include "cli/follow/sent_records.h"
 #include "net/client/client.h"

@@ -14,7 +14,6 @@
 #include <utility>
 #include <vector>
 
-#include "cli/joined_items.h"
 #include "cli/line_joiner.h"
 #include "cli/record_lines.h"
 #include "net/intake/item_reader.h"

@@ -10,8 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "cli/field_choice.h"
-#include "cli/highlighter.h"
 #include "cli/record_printer.h"
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"

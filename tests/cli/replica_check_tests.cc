@@ -1,6 +1,6 @@
 // `logctl verify --cluster` on nodes that are in memory.
 
-#include "cli/replica_check.h"
+#include "cli/cluster_verify.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,6 +1,6 @@
 // Do replicas have the same records? What their heads say about it.
 
-#include "cli/shard_comparison.h"
+#include "cli/cluster_verify.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

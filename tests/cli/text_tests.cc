@@ -8,9 +8,8 @@
 #include <string_view>
 
 #include "cli/exit_code.h"
-#include "cli/table.h"
 #include "cli/terminal.h"
-#include "net/reading/shard_name.h"
+#include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
 #include "net/text/utf8.h"
 #include "raft/base/error.h"

@@ -13,7 +13,7 @@
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "tests/cli/fake_client.h"

@@ -22,12 +22,11 @@
 #include <vector>
 
 #include "cli/bench.h"
-#include "cli/cursor_file.h"
 #include "cli/exit_code.h"
-#include "cli/list_format.h"
 #include "cli/options.h"
 #include "cli/record_printer.h"
 #include "cli/terminal.h"
+#include "cli/text_file.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"

@@ -28,7 +28,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/cluster_keys.h"
-#include "net/wire/protocol_version.h"
+#include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "tests/cluster/ledger.h"
 #include "tests/cluster/load.h"

@@ -14,10 +14,9 @@
 
 #include "net/proto/client.pb.h"
 #include "net/tls/cluster_keys.h"
-#include "net/tls/tls_client.h"
 #include "net/tls/tls_engine.h"
 #include "net/tls/tls_server.h"
-#include "net/wire/request_handler.h"
+#include "net/tls/tls_session.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"

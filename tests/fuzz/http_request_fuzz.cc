@@ -8,9 +8,9 @@
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "server/http/append_records.h"
 #include "server/http/gate.h"
-#include "server/http/json_items.h"
-#include "server/http/record_wish.h"
+#include "server/http/read_records.h"
 #include "server/http/request.h"
 #include "tests/fuzz/fuzz.h"
 

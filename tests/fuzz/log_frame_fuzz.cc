@@ -11,10 +11,8 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
-#include "storage/log/segment_header.h"
 #include "storage/log/segment_index.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -3,7 +3,7 @@
 
 #include <string_view>
 
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"

@@ -11,7 +11,7 @@
 #include "raft/base/payload.h"
 #include "server/http/formats/loki_push.h"
 #include "server/http/formats/sent_record.h"
-#include "server/meta/stream_name.h"
+#include "server/meta/stream_settings.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "tests/fuzz/fuzz.h"

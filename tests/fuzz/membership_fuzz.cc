@@ -10,7 +10,7 @@
 #include "raft/base/payload.h"
 #include "raft/membership.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

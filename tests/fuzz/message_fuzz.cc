@@ -13,7 +13,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

@@ -9,7 +9,7 @@
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"

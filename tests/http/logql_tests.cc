@@ -17,8 +17,8 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
-#include "server/http/formats/logql_units.h"
 #include "server/http/formats/loki_labels.h"
 #include "storage/format/level.h"
 

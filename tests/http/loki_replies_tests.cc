@@ -14,7 +14,6 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/http/formats/loki_fields.h"
 #include "server/http/formats/loki_labels.h"
 #include "storage/format/level.h"
 

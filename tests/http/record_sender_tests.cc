@@ -1,6 +1,6 @@
 // An event stream that is cut after any of its events, and continued at the id that was seen last.
 
-#include "server/http/record_sender.h"
+#include "server/http/read_records.h"
 
 #include <gtest/gtest.h>
 #include <sys/socket.h>

@@ -1,7 +1,5 @@
 // What can be said of a shard that is lost: that nobody saw two records at one offset.
 
-#include "jepsen/check/agreement_check.h"
-
 #include <gtest/gtest.h>
 
 #include <array>

@@ -10,7 +10,6 @@
 #include <string>
 #include <vector>
 
-#include "jepsen/check/check_command.h"
 #include "jepsen/check/history.h"
 #include "jepsen/check/log_check.h"
 #include "raft/base/error.h"

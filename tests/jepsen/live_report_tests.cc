@@ -12,7 +12,7 @@
 #include <string_view>
 
 #include "jepsen/live/report.h"
-#include "jepsen/live/report_text.h"
+#include "jepsen/live/report_canvas.h"
 #include "jepsen/live/timeline.h"
 #include "raft/base/error.h"
 #include "tests/jepsen/live_sample.h"

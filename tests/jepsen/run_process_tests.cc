@@ -10,9 +10,6 @@
 #include <string>
 #include <vector>
 
-#include "jepsen/mutant_hunt.h"
-#include "jepsen/report_line.h"
-#include "jepsen/run_process.h"
 #include "jepsen/seed_farm.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/sim/run.h"

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "jepsen/sim/faults.h"
-#include "jepsen/sim/reason.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/shrink.h"

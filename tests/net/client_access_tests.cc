@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 #include "net/tls/login.h"
 #include "net/tls/tls_server.h"
 #include "raft/base/error.h"

@@ -15,7 +15,6 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/backoff.h"
 #include "net/client/call.h"
 #include "net/client/connection_core.h"
 #include "net/client/routing_cache.h"

@@ -25,9 +25,9 @@
 
 #include <spdlog/logger.h>
 #include "net/client/client.h"
+#include "net/logger/outputs.h"
 #include "net/logger/packed_record.h"
 #include "net/logger/spdlog_sink.h"
-#include "net/logger/stderr_output.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"

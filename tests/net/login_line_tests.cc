@@ -1,4 +1,4 @@
-#include "net/client/login_line.h"
+#include "net/client/client_access.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

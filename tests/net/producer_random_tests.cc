@@ -19,7 +19,6 @@
 #include "net/client/producer.h"
 #include "net/client/producer_batch.h"
 #include "net/client/producer_shard.h"
-#include "net/client/producer_stamp.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

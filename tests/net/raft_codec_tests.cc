@@ -12,11 +12,9 @@
 #include <variant>
 #include <vector>
 
-#include "net/peer/node_news.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/raft_codec.h"
 #include "net/peer/repair_messages.h"
-#include "net/peer/size_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/peer.pb.h"
 #include "net/wire/message.h"
@@ -25,7 +23,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/messages.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/log/log_mark.h"
 
 namespace lignum::net {

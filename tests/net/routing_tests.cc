@@ -15,7 +15,6 @@
 #include <vector>
 
 #include "net/routing/hash_ring.h"
-#include "net/routing/partitioner.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"

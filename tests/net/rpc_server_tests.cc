@@ -26,12 +26,11 @@
 #include <fmt/format.h>
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
-#include "net/rpc/connection_census.h"
 #include "net/rpc/lanes.h"
+#include "net/rpc/listener.h"
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
 #include "net/wire/message.h"
-#include "net/wire/protocol_version.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "tests/net/raw_client.h"

@@ -17,13 +17,12 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/memory_budget.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 
 namespace lignum::net {
 namespace {

@@ -14,8 +14,8 @@
 #include "net/client/client_core.h"
 #include "net/client/connection_core.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/message.h"
 #include "net/wire/moment.h"
-#include "net/wire/protocol_version.h"
 #include "raft/base/error.h"
 
 namespace lignum::net {

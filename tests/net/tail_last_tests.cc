@@ -1,7 +1,7 @@
 // The search for the last records of a merged order, on logs made up of nothing but times: it must
 // find the very last, ask little and scan little, however old the last record is.
 
-#include "net/client/tail_last.h"
+#include "net/client/tail_merge.h"
 
 #include <algorithm>
 #include <cstddef>

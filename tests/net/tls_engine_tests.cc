@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "net/tls/cluster_keys.h"
-#include "net/tls/tls_client.h"
 #include "net/tls/tls_server.h"
+#include "net/tls/tls_session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"

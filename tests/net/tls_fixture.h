@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "net/tls/cluster_keys.h"
-#include "net/tls/tls_client.h"
 #include "net/tls/tls_engine.h"
 #include "net/tls/tls_server.h"
+#include "net/tls/tls_session.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

@@ -17,9 +17,9 @@
 #include <vector>
 
 #include "net/tls/cluster_keys.h"
-#include "net/tls/tls_client.h"
 #include "net/tls/tls_engine.h"
 #include "net/tls/tls_server.h"
+#include "net/tls/tls_session.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"

@@ -1,6 +1,6 @@
 // The window of what was not answered.
 
-#include "raft/inflights.h"
+#include "raft/progress.h"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,5 @@
 // What a process says before it ends goes through whoever was made its writer.
 
-#include "raft/base/last_words.h"
-
 #include <gtest/gtest.h>
 
 #include <csignal>

@@ -8,7 +8,6 @@
 #include <optional>
 
 #include "raft/base/types.h"
-#include "raft/inflights.h"
 
 namespace lignum::raft {
 namespace {

@@ -13,7 +13,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/types.h"
 #include "server/service/call.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_test.h"
 #include "tests/server/memory_node.h"

@@ -24,12 +24,11 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/app.h"
-#include "server/base/epoch_waiters.h"
-#include "server/exit_code.h"
-#include "server/meta/cluster_token.h"
+#include "server/base/waiters.h"
+#include "server/meta/cluster_map.h"
 #include "server/options.h"
-#include "server/port_file.h"
-#include "server/process_facts.h"
+#include "server/process/resources.h"
+#include "server/process/supervisor.h"
 #include "tests/net/raw_client.h"
 
 namespace lignum::server {

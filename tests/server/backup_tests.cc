@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/memory_store.h"
+#include "jepsen/sim/backups.h"
 #include "jepsen/sim/sim_disk.h"
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_expiry.h"

@@ -11,7 +11,6 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/output.h"
-#include "server/replica/recent_entries.h"
 #include "tests/server/manual_world.h"
 #include "tests/server/memory_log.h"
 

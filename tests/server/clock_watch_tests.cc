@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "net/peer/node_news.h"
+#include "net/peer/peer_message.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
 

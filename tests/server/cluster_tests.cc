@@ -24,7 +24,7 @@
 #include "server/base/ports.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_test.h"
 #include "tests/server/sim_cluster.h"

@@ -14,7 +14,7 @@
 #include "net/client/client.h"
 #include "net/client/client_convert.h"
 #include "net/proto/client.pb.h"
-#include "net/query/counting.h"
+#include "net/query/matching.h"
 #include "net/query/query.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"

@@ -27,8 +27,8 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "server/group/segment_store.h"
-#include "storage/node/memory_state_store.h"
+#include "server/group/group_files.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 

@@ -22,10 +22,10 @@
 #include "raft/base/types.h"
 #include "server/base/halted.h"
 #include "server/group/data_group.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 

@@ -13,10 +13,10 @@
 #include "jepsen/sim/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "storage/format/byte_order.h"
-#include "storage/log/frame_format.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/log/frame_codec.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 

@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "server/service/call.h"
 #include "storage/format/record_batch.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"

@@ -7,7 +7,7 @@
 
 #include "raft/base/types.h"
 #include "raft/membership.h"
-#include "server/group/leader_spread.h"
+#include "server/group/member_keeper.h"
 #include "tests/server/cluster_test.h"
 
 namespace lignum::server {

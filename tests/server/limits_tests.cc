@@ -16,10 +16,10 @@
 
 #include <fmt/format.h>
 #include "net/tls/login.h"
+#include "server/access/caller.h"
 #include "server/access/rate_limits.h"
-#include "server/access_log.h"
-#include "server/caller.h"
 #include "server/logging.h"
+#include "server/process/access_log.h"
 
 namespace lignum::server {
 namespace {

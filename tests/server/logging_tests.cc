@@ -16,7 +16,6 @@
 
 #include <fmt/format.h>
 #include "raft/base/check.h"
-#include "raft/base/last_words.h"
 #include "server/base/ports.h"
 #include "server/logging.h"
 #include "server/options.h"

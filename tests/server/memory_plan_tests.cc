@@ -1,6 +1,6 @@
 // What memory a process may use, as control groups say, and how it is shared out.
 
-#include "server/memory_plan.h"
+#include "server/process/resources.h"
 
 #include <gtest/gtest.h>
 

@@ -26,7 +26,7 @@
 #include "raft/entry.h"
 #include "raft/membership.h"
 #include "server/meta/placement.h"
-#include "server/meta/stream_name.h"
+#include "server/meta/stream_settings.h"
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 

@@ -1,6 +1,6 @@
 // The state store of a node whose database is lost while it serves.
 
-#include "server/node_storage.h"
+#include "server/start_steps.h"
 
 #include <gtest/gtest.h>
 

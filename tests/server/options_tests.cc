@@ -11,7 +11,7 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/wire/protocol_version.h"
+#include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "server/command_line.h"
 #include "server/config_file.h"

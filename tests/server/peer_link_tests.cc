@@ -18,8 +18,8 @@
 #include "net/proto/client.pb.h"
 #include "net/rpc/lanes.h"
 #include "net/rpc/rpc_server.h"
-#include "net/tls/tls_client.h"
 #include "net/tls/tls_server.h"
+#include "net/tls/tls_session.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
@@ -27,7 +27,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/peer/peers.h"
+#include "server/peer/peer_link.h"
 #include "tests/net/rpc_fixture.h"
 #include "tests/net/tls_fixture.h"
 

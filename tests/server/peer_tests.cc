@@ -15,7 +15,6 @@
 #include <vector>
 
 #include "jepsen/sim/sim_disk.h"
-#include "net/peer/node_news.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/raft_codec.h"
 #include "net/proto/client.pb.h"
@@ -29,12 +28,10 @@
 #include "raft/entry.h"
 #include "raft/messages.h"
 #include "server/peer/address_book.h"
-#include "server/peer/address_file.h"
-#include "server/peer/peer_hello.h"
+#include "server/peer/join.h"
 #include "server/peer/peer_inlet.h"
-#include "server/peer/peer_queue.h"
-#include "server/peer/start_number.h"
-#include "storage/format/crc32c.h"
+#include "server/peer/peer_outlet.h"
+#include "storage/format/checksums.h"
 #include "storage/format/data_layout.h"
 #include "storage/format/file.h"
 #include "storage/node/identity_file.h"

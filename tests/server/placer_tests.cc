@@ -12,7 +12,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/types.h"
 #include "server/group/meta_group.h"
-#include "server/meta/replica_placement.h"
+#include "server/meta/placement.h"
 #include "server/router.h"
 #include "tests/server/cluster_test.h"
 

@@ -21,12 +21,12 @@
 #include "server/app.h"
 #include "server/command_line.h"
 #include "server/config_file.h"
-#include "server/exit_code.h"
 #include "server/group/data_directory.h"
-#include "server/group/segment_store.h"
-#include "server/lane_ports.h"
-#include "server/node_storage.h"
+#include "server/group/group_files.h"
 #include "server/options.h"
+#include "server/process/lane_ports.h"
+#include "server/process/supervisor.h"
+#include "server/start_steps.h"
 
 namespace lignum::server {
 namespace {

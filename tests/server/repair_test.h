@@ -16,7 +16,7 @@
 #include <gtest/gtest.h>
 #include "net/proto/client.pb.h"
 #include "raft/base/types.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "tests/server/batches.h"

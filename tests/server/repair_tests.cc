@@ -27,7 +27,7 @@
 #include "raft/output.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/manual_world.h"
 #include "tests/server/repair_test.h"

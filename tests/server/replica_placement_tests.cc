@@ -1,4 +1,4 @@
-#include "server/meta/replica_placement.h"
+#include "server/meta/placement.h"
 
 #include <gtest/gtest.h>
 

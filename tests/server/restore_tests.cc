@@ -18,7 +18,7 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "jepsen/sim/memory_store.h"
+#include "jepsen/sim/backups.h"
 #include "jepsen/sim/sim_disk.h"
 #include "net/backup/backup_folder.h"
 #include "net/backup/backup_run.h"
@@ -36,9 +36,9 @@
 #include "server/app.h"
 #include "server/backup/restore_command.h"
 #include "server/command_line.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "server/options.h"
-#include "server/token_file.h"
+#include "server/process/credentials.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/identity_file.h"
 #include "tests/server/batches.h"

@@ -16,10 +16,10 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "server/service/call.h"
 #include "storage/format/record_batch.h"
-#include "storage/node/memory_state_store.h"
+#include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 

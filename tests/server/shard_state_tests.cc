@@ -19,7 +19,7 @@
 #include "raft/entry.h"
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_records.h"
-#include "storage/format/chain.h"
+#include "storage/format/checksums.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"

@@ -14,7 +14,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 

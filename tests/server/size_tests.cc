@@ -10,14 +10,14 @@
 #include <utility>
 #include <vector>
 
-#include "net/peer/size_messages.h"
+#include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
-#include "server/group/segment_store.h"
+#include "server/group/group_files.h"
 #include "server/group/stream_sizes.h"
 #include "server/meta/stream_limits.h"
-#include "server/shard/shard_size.h"
+#include "server/shard/retention.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 

@@ -13,7 +13,7 @@
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
 #include "server/group/meta_group.h"
-#include "server/meta/cluster_token.h"
+#include "server/meta/cluster_map.h"
 #include "server/service/call.h"
 #include "server/shard/append_ages.h"
 #include "tests/server/memory_node.h"

@@ -1,4 +1,4 @@
-#include "server/snapshot/transfer_pace.h"
+#include "server/snapshot/snapshot_sender.h"
 
 #include <gtest/gtest.h>
 

@@ -8,14 +8,13 @@
 #include <string>
 #include <variant>
 
-#include "net/peer/key_use.h"
 #include "net/peer/peer_message.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/login.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/caller.h"
+#include "server/access/caller.h"
 #include "server/meta/user_book.h"
 #include "server/service/call.h"
 #include "tests/server/cluster_test.h"

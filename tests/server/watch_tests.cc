@@ -11,7 +11,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/base/epoch_waiters.h"
+#include "server/base/waiters.h"
 #include "server/service/call.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"

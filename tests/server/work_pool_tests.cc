@@ -1,6 +1,6 @@
 // Threads for work, and lines of work that keep their order.
 
-#include "server/work_pool.h"
+#include "server/process/work_pool.h"
 
 #include <gtest/gtest.h>
 #include <sys/resource.h>

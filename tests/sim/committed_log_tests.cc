@@ -1,6 +1,6 @@
 // What the simulator's judge concludes from the entries that a group has committed.
 
-#include "jepsen/sim/committed_log.h"
+#include "jepsen/sim/replica_log.h"
 
 #include <gtest/gtest.h>
 

@@ -1,12 +1,10 @@
-#include "jepsen/sim/event_queue.h"
+#include "jepsen/sim/world.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <optional>
 #include <vector>
-
-#include "jepsen/sim/trace.h"
 
 namespace lignum::jepsen {
 namespace {

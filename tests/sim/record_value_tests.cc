@@ -1,4 +1,4 @@
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 
 #include <gtest/gtest.h>
 

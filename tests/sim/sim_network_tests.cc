@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/link.h"
 #include "jepsen/sim/world.h"
 #include "net/client/client.h"
 #include "net/wire/moment.h"

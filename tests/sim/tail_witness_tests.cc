@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
-#include "jepsen/sim/record_value.h"
+#include "jepsen/sim/record_book.h"
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"

@@ -12,9 +12,8 @@
 #include <vector>
 
 #include "raft/base/payload.h"
-#include "storage/format/chain.h"
+#include "storage/format/checksums.h"
 #include "storage/format/compression.h"
-#include "storage/format/crc32c.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"

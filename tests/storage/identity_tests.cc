@@ -11,7 +11,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/format/file.h"
 #include "storage/node/identity_file.h"
 #include "tests/storage/crash_images.h"

@@ -19,7 +19,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/format/file.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/frame_codec.h"

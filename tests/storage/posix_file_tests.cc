@@ -13,7 +13,6 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 #include "storage/node/posix_file.h"
 #include "tests/storage/errc_of.h"

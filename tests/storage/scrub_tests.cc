@@ -2,9 +2,8 @@
 
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
-#include "storage/format/crc32c.h"
+#include "storage/format/checksums.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/log.h"
 #include "storage/scrub/scrub.h"
 

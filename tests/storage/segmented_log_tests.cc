@@ -24,7 +24,6 @@
 #include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/frame_format.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "tests/storage/log_world.h"

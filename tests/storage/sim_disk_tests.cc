@@ -15,7 +15,6 @@
 #include "jepsen/sim/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "storage/format/aligned_buffer.h"
 #include "storage/format/file.h"
 #include "tests/storage/errc_of.h"
 

@@ -24,9 +24,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/node/leveldb_check.h"
 #include "storage/node/leveldb_state_store.h"
-#include "storage/node/memory_state_store.h"
 #include "storage/node/posix_file.h"
 #include "storage/node/state_store.h"
 #include "tests/storage/errc_of.h"

@@ -35,15 +35,12 @@ const Names kNetEdges = {"net/backup/directory_store.",
 const Names kServerEdges = {"server/app",
                             "server/http/",
                             "server/main",
-                            "server/lane_",
-                            "server/work_pool",
+                            "server/start_steps",
                             "server/logging",
-                            "server/signals",
+                            "server/process/",
                             "server/peer/peer_link",
-                            "server/peer/peers",
                             "server/peer/cluster_links",
                             "server/peer/join",
-                            "server/access_log",
                             "server/backup/backup_schedule"};
 const Names kOutside = {"cli/", "jepsen/live/", "jepsen/seed_farm.", "tests/"};
 

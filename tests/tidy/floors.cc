@@ -27,11 +27,8 @@ const Names kPureNet = {"net/routing/",
                         "net/proto/",
                         "net/tls/login",
                         "net/peer/peer_message",
-                        "net/peer/key_use",
-                        "net/peer/member_messages",
                         "net/peer/snapshot_messages",
-                        "net/peer/repair_messages",
-                        "net/peer/size_messages"};
+                        "net/peer/repair_messages"};
 const Names kServerCore = {"server/access/",   "server/base/",   "server/group/",
                            "server/meta/",     "server/repair/", "server/replica/",
                            "server/snapshot/", "server/shard/"};
@@ -84,8 +81,7 @@ const std::vector<Floor>& floors() {
       {.name = "server core",
        .files = kServerCore,
        // The router is the table that meta hands to the services.
-       .project = Names{"raft/", "storage/", "server/caller.h", "server/router.h"} + kServerCore +
-                  kPureNet,
+       .project = Names{"raft/", "storage/", "server/router.h"} + kServerCore + kPureNet,
        .third_parties = {"fmt/", "google/", "xxhash.h"}},
       {.name = "server http",
        .files = {"server/http/"},

@@ -15,7 +15,6 @@
 #include "server/http/formats/logql_lines.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
-#include "server/http/formats/logql_units.h"
 
 namespace lignum::server::http {
 

@@ -32,8 +32,8 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
-#include "server/http/formats/logql_units.h"
 
 namespace re2 {
 class RE2;

@@ -9,7 +9,6 @@
 #include "server/http/formats/logql.h"
 #include "server/http/formats/logql_filter.h"
 #include "server/http/formats/logql_scanner.h"
-#include "server/http/formats/logql_units.h"
 
 namespace lignum::server::http {
 

@@ -24,7 +24,6 @@
 #include "server/http/formats/json_body.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
-#include "server/http/formats/logql_units.h"
 #include "server/http/formats/loki_labels.h"
 
 namespace lignum::server::http {

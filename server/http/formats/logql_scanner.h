@@ -1,6 +1,9 @@
 #pragma once
 
+// The words of LogQL: names, strings, numbers, durations and sizes.
+
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <initializer_list>
 #include <optional>
@@ -10,6 +13,19 @@
 #include "raft/base/error.h"
 
 namespace lignum::server::http {
+
+// Numbers, durations and sizes as LogQL and log lines write them.
+
+enum class LogqlUnit : std::uint8_t {
+  kNone,
+  kSeconds,  // 5m, 1h30m, 1.5s or 300µs
+  kBytes,    // 512, 10kB, 1.5 MiB
+};
+
+// Removes the number at the front of `text`. Nothing if there is none, or if it is not finite.
+[[nodiscard]] std::optional<double> leading_number(std::string_view& text);
+// The whole of `text` as a number, in seconds or in bytes. Nothing for other texts.
+[[nodiscard]] std::optional<double> measure(std::string_view text, LogqlUnit unit);
 
 // Splits LogQL, and the labels of a Loki stream, into symbols, names, strings and numbers.
 //

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/records/colors.h"
+#include "net/records/text_line.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_filter.h"
 #include "server/http/formats/logql_parsers.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "server/http/formats/logql_condition.h"
+#include "server/http/formats/logql_filter.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {

@@ -22,11 +22,10 @@
 #include "net/records/level_words.h"
 #include "net/records/text_line.h"
 #include "raft/base/error.h"
-#include "server/http/formats/encoded_text.h"
+#include "server/http/formats/encodings.h"
 #include "server/http/formats/json_body.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/sent_record.h"
-#include "server/http/formats/wire_reader.h"
 #include "storage/format/compression.h"
 
 namespace lignum::server::http {

@@ -6,6 +6,7 @@
 // one label, `stream`. The level and the fields of a record are structured metadata.
 
 #include <cstdint>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -15,9 +16,27 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/formats/logql_stages.h"
-#include "server/http/formats/loki_fields.h"
 
 namespace lignum::server::http {
+
+// What a sample of lines shows about their labels, for Grafana's lists. Pure.
+
+struct DetectedField {
+  std::string name;
+  // string, int, float, duration, bytes or boolean: what all values are.
+  std::string type;
+  std::set<std::string> values;
+  // The stage that finds the field in the line: json, logfmt, or empty for fields of records.
+  std::string parser;
+};
+
+// The labels that tell records apart: not those that are different in most records, such as the id
+// of a request.
+[[nodiscard]] std::vector<DetectedField> detected_labels(std::span<const LokiRow> rows);
+// The different combinations of these labels.
+[[nodiscard]] std::vector<std::vector<Field>> label_sets(std::span<const LokiRow> rows);
+// All labels, and those that `| json` or `| logfmt` find.
+[[nodiscard]] std::vector<DetectedField> detected_fields(std::span<const LokiRow> rows);
 
 struct LokiLine {
   // In nanoseconds since 1970.

@@ -16,9 +16,8 @@
 #include <string_view>
 #include <utility>
 
-#include "server/http/formats/encoded_text.h"
+#include "server/http/formats/encodings.h"
 #include "server/http/formats/json_body.h"
-#include "server/http/formats/wire_reader.h"
 
 namespace lignum::server::http {
 

@@ -13,7 +13,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "server/meta/stream_name.h"
+#include "server/meta/stream_settings.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {

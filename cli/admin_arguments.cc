@@ -1,0 +1,221 @@
+#include "cli/admin_arguments.h"
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/flag_value.h"
+#include "cli/help_texts.h"
+#include "cli/options.h"
+#include "cli/terminal.h"
+#include "net/client/client.h"
+#include "net/text/nearest_word.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr std::array<std::string_view, 3> kRights = {"read", "write", "manage"};
+
+// Names have no commas, so "app,web" means both. The node checks the names.
+void add_rules(std::string_view right, const std::vector<std::string>& lists,
+               std::vector<AccessRule>& rules) {
+  for (const std::string& list : lists) {
+    for (const auto name : std::views::split(list, ',')) {
+      const AccessRule rule{.right = std::string(right),
+                            .names = std::string(std::string_view(name))};
+      if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(rule);
+    }
+  }
+}
+
+// "read app-*" or "admin".
+Result<AccessRule> parse_rule(std::string_view text) {
+  const std::size_t space = std::min(text.find(' '), text.size());
+  const std::string right(text.substr(0, space));
+  const std::size_t names = std::min(text.find_first_not_of(' ', space), text.size());
+  std::vector<std::string> known(kRights.begin(), kRights.end());
+  known.emplace_back("admin");
+  const bool is_known = std::ranges::find(known, right) != known.end();
+  if (is_known && (right == "admin") == (names == text.size())) {
+    return AccessRule{.right = right, .names = std::string(text.substr(names))};
+  }
+  const auto nearest = is_known ? std::nullopt : nearest_word(right, known);
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--revoke: '{}' is not a right and its names, like 'read app-*'{}", text,
+                          nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
+}
+
+void declare_settings(CLI::App* verb, UserArguments& words) {
+  verb->add_option("USER", words.user, "The name of the user")->required();
+  verb->add_flag("--admin", words.admin, "Everything, on all streams; also changes users");
+  const auto rule = [verb](const char* flag, std::vector<std::string>& names, const char* help) {
+    verb->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
+  };
+  rule("--read", words.read, "Read these streams: NAME, or the beginning of names and '*'");
+  rule("--write", words.write, "Append to these streams, and create them");
+  rule("--manage", words.manage, "Create, change, trim and delete these streams");
+  verb->add_option("--write-rate", words.write_rate,
+                   "Limit on each node, such as 10MiB/s, or 'unlimited'");
+  verb->add_option("--read-rate", words.read_rate, "The same for reading");
+}
+
+Result<UserSettings> settings_of(const UserArguments& words) {
+  UserSettings settings;
+  if (words.admin) settings.rules.push_back({.right = "admin", .names = {}});
+  add_rules("read", words.read, settings.rules);
+  add_rules("write", words.write, settings.rules);
+  add_rules("manage", words.manage, settings.rules);
+  TRY_ASSIGN(write_rate, rate_flag("--write-rate", words.write_rate));
+  TRY_ASSIGN(read_rate, rate_flag("--read-rate", words.read_rate));
+  settings.write_rate = write_rate;
+  settings.read_rate = read_rate;
+  return settings;
+}
+
+Result<Verb> set_options(const UserArguments& words, UserSettings settings) {
+  UsersSetOptions options{.user = words.user, .settings = std::move(settings), .revoked = {}};
+  for (const std::string& text : words.revoked) {
+    TRY_ASSIGN(rule, parse_rule(text));
+    options.revoked.push_back(std::move(rule));
+  }
+  const bool changes = !options.settings.rules.empty() || !options.revoked.empty() ||
+                       options.settings.write_rate || options.settings.read_rate;
+  if (changes) return options;
+  return fail(Errc::kInvalidArgument,
+              "nothing to change: add a right (--read, --write, --manage, --admin), "
+              "--revoke or a rate");
+}
+
+Result<Verb> key_verb(const CLI::App& key, const UserArguments& words) {
+  if (key.get_subcommands().front()->get_name() == "add") return KeyAddOptions{.user = words.user};
+  constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+  TRY_ASSIGN(number, flag_value("NUMBER", parse_whole_number(words.key, kMost)));
+  return KeyRemoveOptions{
+      .user = words.user, .number = static_cast<std::uint32_t>(number), .yes = words.yes};
+}
+
+}  // namespace
+
+void UserArguments::declare(CLI::App& app) {
+  CLI::App* users = app.add_subcommand("users", "Add, list, change and remove users");
+  users->require_subcommand(1);
+  users->footer(help::kUsers);
+  CLI::App* add = users->add_subcommand("add", "Add a user and print its login line");
+  declare_settings(add, *this);
+  add->footer(help::kUsersAdd);
+  CLI::App* set = users->add_subcommand("set", "Give rights to a user, take them, limit its rate");
+  declare_settings(set, *this);
+  set->add_option("--revoke", revoked, "Take a right away: 'read app-*', as 'users ls' shows it")
+      ->expected(1)
+      ->allow_extra_args(false)
+      ->take_all();
+  set->footer(help::kUsersSet);
+  users->add_subcommand("ls", "List the users, their rights and keys")
+      ->add_option("-o,--output", output, "table or json [table]");
+  CLI::App* remove = users->add_subcommand("rm", "Remove a user and its keys");
+  remove->add_option("USER", user, "The user")->required();
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+  CLI::App* keys = users->add_subcommand("key", "Make or remove a key of a user");
+  keys->require_subcommand(1);
+  keys->footer(help::kUsersKey);
+  keys->add_subcommand("add", "Make another key and print its login line")
+      ->add_option("USER", user, "The user")
+      ->required();
+  CLI::App* drop = keys->add_subcommand("rm", "Remove a key");
+  drop->add_option("USER", user, "The user")->required();
+  drop->add_option("NUMBER", key, "The number of the key in 'logctl users ls'")->required();
+  drop->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+
+  CLI::App* login = app.add_subcommand("login", "Log in with the line that 'users add' printed");
+  login->add_option("CONTEXT", context, "A name for the cluster [the current context]");
+  login->footer(help::kLogin);
+  CLI::App* logout = app.add_subcommand("logout", "Remove a login from this machine");
+  logout->add_option("CONTEXT", context, "The context [the current one]");
+  app.add_subcommand("whoami", "Show who you are for the cluster");
+}
+
+Result<Verb> UserArguments::verb(const CLI::App& verb) const {
+  if (verb.get_name() == "login") return LoginOptions{.context = context};
+  if (verb.get_name() == "logout") return LogoutOptions{.context = context};
+  if (verb.get_name() == "whoami") return WhoamiOptions{};
+  const CLI::App& change = *verb.get_subcommands().front();
+  const std::string& name = change.get_name();
+  if (name == "key") return key_verb(change, *this);
+  if (name == "rm") return UsersRemoveOptions{.user = user, .yes = yes};
+  if (name == "ls") {
+    TRY_ASSIGN(format, parse_list_format(output));
+    return UsersListOptions{.format = format};
+  }
+  TRY_ASSIGN(settings, settings_of(*this));
+  if (name == "set") return set_options(*this, std::move(settings));
+  return UsersAddOptions{.user = user, .settings = std::move(settings)};
+}
+
+std::string print_rules(const std::vector<AccessRule>& rules) {
+  std::string text;
+  std::string_view last;
+  for (const AccessRule& rule : rules) {
+    if (!text.empty()) text += rule.right == last ? ", " : "; ";
+    if (rule.right != last) text += rule.names.empty() ? rule.right : rule.right + " ";
+    text += rule.names;
+    last = rule.right;
+  }
+  return text.empty() ? "-" : text;
+}
+
+void BackupArguments::declare(CLI::App& app) {
+  CLI::App* backup =
+      app.add_subcommand("backup", "Make, list, check and delete backups of the cluster");
+  backup->require_subcommand(1);
+  backup->footer(help::kBackup);
+  const auto add_verb = [&](const char* name, const char* help) {
+    CLI::App* verb = backup->add_subcommand(name, help);
+    verb->add_option("URL", url,
+                     "Where the backups are: a directory that exists, or s3://BUCKET/PATH")
+        ->required();
+    return verb;
+  };
+  CLI::App* create = add_verb("create", "Copy what is new since the last backup");
+  create->add_option("--rate", rate, "Read at most so much in a second, or 'unlimited' [20MiB/s]");
+  create->add_option("--keep", keep,
+                     "Then delete the backups that are older than this, such as 30d");
+  for (CLI::App* verb :
+       {create, add_verb("ls", "List the backups: when, how large, complete or not"),
+        add_verb("verify", "Read every backup and check that it can be restored")}) {
+    verb->add_option("-o,--output", output, "table or json [table]");
+  }
+  CLI::App* remove = add_verb("rm", "Delete all backups of one cluster");
+  remove->add_option("CLUSTER", cluster, "Its id, as 'logctl backup ls' shows it")->required();
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+}
+
+Result<Verb> BackupArguments::verb(const CLI::App& backup) const {
+  TRY_ASSIGN(format, parse_list_format(output));
+  const std::string& name = backup.get_subcommands().front()->get_name();
+  if (name == "ls") return BackupListOptions{.url = url, .format = format};
+  if (name == "verify") return BackupVerifyOptions{.url = url, .format = format};
+  if (name == "rm") return BackupRemoveOptions{.url = url, .cluster = cluster, .yes = yes};
+  TRY_ASSIGN(bytes, rate_flag("--rate", rate));
+  BackupCreateOptions options{.url = url, .rate = bytes, .keep = {}, .format = format};
+  if (keep) {
+    TRY_ASSIGN(duration, flag_value("--keep", parse_wait(*keep)));
+    options.keep = duration;
+  }
+  return options;
+}
+
+}  // namespace lignum::cli

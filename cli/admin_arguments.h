@@ -1,0 +1,60 @@
+#pragma once
+
+// The arguments of the verbs for users, logins and backups.
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cli/options.h"
+#include "raft/base/error.h"
+
+namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+class App;
+}
+
+namespace lignum::cli {
+
+// The arguments of `logctl users ...`, `login`, `logout` and `whoami`: declaration, help texts, and
+// conversion to options.
+
+// Holds the arguments of one command line between declare() and verb().
+struct UserArguments {
+  std::string user;
+  bool admin = false;
+  std::vector<std::string> read, write, manage;
+  std::vector<std::string> revoked;
+  std::optional<std::string> write_rate, read_rate;
+  std::string key;
+  bool yes = false;
+  std::string output = "table";
+  std::string context;
+
+  // Adds the verbs to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the options after `app` has parsed `verb`, one of its verbs above. kInvalidArgument
+  // names the wrong flag.
+  [[nodiscard]] Result<Verb> verb(const CLI::App& verb) const;
+};
+
+// "read app-*, web; write app". "-" if there are no rules.
+[[nodiscard]] std::string print_rules(const std::vector<AccessRule>& rules);
+
+// The arguments of `logctl backup ...`.
+
+// Holds the arguments of one command line between declare() and verb().
+struct BackupArguments {
+  std::string url;
+  std::string output = "table";
+  std::optional<std::string> rate;
+  std::optional<std::string> keep;
+  std::string cluster;
+  bool yes = false;
+
+  // Adds the verb to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the options after `app` has parsed `backup`.
+  [[nodiscard]] Result<Verb> verb(const CLI::App& backup) const;
+};
+
+}  // namespace lignum::cli

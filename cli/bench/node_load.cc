@@ -1,0 +1,326 @@
+#include "cli/bench/node_load.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <future>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/bench/workload.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+void AckLedger::acknowledged(std::size_t lane, std::uint64_t offset, std::uint64_t number) {
+  ++acknowledged_;
+  if (acknowledged_ - unchecked_ > kEntriesMax) {
+    ++unchecked_;
+    return;
+  }
+  lanes_[lane].push_back({.offset = offset, .number = number});
+}
+
+void AckLedger::found(std::size_t lane, std::uint64_t offset, std::optional<std::uint64_t> number) {
+  if (!number) return;
+  if (!std::exchange(sorted_, true)) {
+    for (auto& promises : lanes_) std::ranges::sort(promises);
+  }
+  auto& promises = lanes_[lane];
+  const auto promise =
+      std::ranges::lower_bound(promises, Promise{.offset = offset, .number = *number});
+  if (promise == promises.end() || promise->offset != offset || promise->number != *number) return;
+  // A second record at this offset counts as none.
+  if (!std::exchange(promise->kept, true)) ++kept_;
+}
+
+AckLedger::Result AckLedger::result() const {
+  return {.acknowledged = acknowledged_,
+          .kept = kept_,
+          .broken = acknowledged_ - unchecked_ - kept_,
+          .unchecked = unchecked_};
+}
+
+namespace {
+
+Result<std::size_t> data_groups(Client& client) {
+  TRY_ASSIGN(stat, client.stat());
+  return static_cast<std::size_t>(std::ranges::count_if(
+      stat.groups, [](const NodeGroupStat& group) { return group.group != kMetaGroup; }));
+}
+
+}  // namespace
+
+Result<BenchStreams> BenchStreams::named(Client& client, const std::string& name) {
+  BenchStreams streams;
+  auto described = client.describe_stream(name);
+  if (!described && described.error().code() == Errc::kNotFound) {
+    described = client.create_stream(name, {.shards = 1, .retention = {}, .retention_bytes = {}});
+  }
+  if (!described) return std::unexpected(described.error());
+  streams.names_.push_back(name);
+  return streams;
+}
+
+Result<BenchStreams> BenchStreams::pinned(Client& client, std::string_view prefix,
+                                          std::size_t groups) {
+  TRY_ASSIGN(available, data_groups(client));
+  if (groups > available) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the node has {} data groups, so --groups is at most {}", available,
+                            available));
+  }
+  BenchStreams streams;
+  std::set<GroupId> taken;
+  Result<void> failed;
+  for (std::size_t i = 0; i < groups * kTriesPerGroup && taken.size() < groups; ++i) {
+    const std::string name = fmt::format("{}-{}", prefix, i);
+    const auto made =
+        client.create_stream(name, {.shards = 1, .retention = {}, .retention_bytes = {}});
+    if (!made) {
+      failed = std::unexpected(made.error());
+      break;
+    }
+    streams.made_.push_back(name);
+    if (!made->shards.empty() && taken.insert(made->shards.front().group).second) {
+      streams.names_.push_back(name);
+    }
+  }
+  if (failed && taken.size() < groups) {
+    failed = fail(Errc::kUnavailable,
+                  fmt::format("the ring put {} streams into {} groups only, not into {}",
+                              streams.made_.size(), taken.size(), groups));
+  }
+  if (!failed) {
+    // The reason matters more than what could not be cleaned up after it.
+    [[maybe_unused]] const auto removed = streams.remove(client);
+    return std::unexpected(failed.error());
+  }
+  return streams;
+}
+
+Result<void> BenchStreams::remove(Client& client) {
+  Result<void> outcome;
+  for (const std::string& name : std::exchange(made_, {})) {
+    auto deleted = client.delete_stream(name);
+    if (!deleted && outcome) outcome = std::move(deleted);
+  }
+  return outcome;
+}
+
+AppendLoad::AppendLoad(Client& client, std::vector<std::string> streams, const Workload& workload,
+                       AckLedger* ledger)
+    : client_(client),
+      streams_(std::move(streams)),
+      workload_(workload),
+      ledger_(ledger),
+      slots_(workload.in_flight),
+      starters_value_(workload.record_bytes),
+      callbacks_value_(workload.record_bytes),
+      tally_(workload, BenchClock::now()) {}
+
+Result<RunResult> AppendLoad::run(const ServerCpu& cpu, const std::atomic<bool>& interrupted) {
+  const auto start_time = BenchClock::now();
+  const Tally clock(workload_, start_time);
+  {
+    const MutexLock lock(mutex_);
+    tally_ = clock;
+    for (std::size_t slot = slots_.size(); slot > 0; --slot) free_.push_back(slot - 1);
+  }
+  std::optional<Schedule> schedule;
+  if (workload_.rate) {
+    schedule.emplace(*workload_.rate, start_time);
+  } else {
+    start_all();
+  }
+  Schedule* const on_schedule = schedule ? &*schedule : nullptr;
+  go_on_until(clock.begin(), on_schedule, interrupted);
+  // The answer takes a round trip, and what is due meanwhile must not wait for it.
+  std::future<std::optional<double>> asked = std::async(std::launch::async, cpu);
+  go_on_until(clock.end(), on_schedule, interrupted);
+  const std::optional<double> cpu_end = cpu();
+  const std::optional<double> cpu_begin = asked.get();
+  ending_ = true;
+  const MutexLock lock(mutex_);
+  // The client gives every append an outcome by its deadline.
+  while (outstanding_ > 0) changed_.wait(mutex_);
+  if (failure_) return std::unexpected(*failure_);
+  if (interrupted) return fail(Errc::kCancelled, "interrupted");
+  RunResult result = tally_.result();
+  if (cpu_begin && cpu_end) result.server_cpu_seconds = *cpu_end - *cpu_begin;
+  return result;
+}
+
+void AppendLoad::start_all() {
+  std::vector<std::uint64_t> slots;
+  {
+    const MutexLock lock(mutex_);
+    slots = std::exchange(free_, {});
+    outstanding_ = slots.size();
+  }
+  std::size_t lane = 0;
+  for (const std::uint64_t slot : slots) {
+    start(slot, lane++ % streams_.size(), BenchClock::now(), starters_value_);
+  }
+}
+
+void AppendLoad::go_on_until(BenchClock::time_point deadline, Schedule* schedule,
+                             const std::atomic<bool>& interrupted) {
+  // Often enough to see an interruption.
+  constexpr std::chrono::milliseconds kGlance{50};
+  while (!interrupted) {
+    const auto now = BenchClock::now();
+    if (now >= deadline) return;
+    auto until = std::min(now + kGlance, deadline);
+    if (schedule != nullptr) {
+      start_due(*schedule, now);
+      until = std::min(until, schedule->due(schedule->next()));
+    }
+    if (!wait_until(until)) return;
+  }
+}
+
+void AppendLoad::start_due(Schedule& schedule, BenchClock::time_point now) {
+  while (!ending_) {
+    const std::uint64_t record = schedule.next();
+    std::uint64_t slot = 0;
+    {
+      const MutexLock lock(mutex_);
+      if (free_.empty() || !schedule.take(now)) return;
+      slot = free_.back();
+      free_.pop_back();
+      ++outstanding_;
+    }
+    start(slot, record % streams_.size(), schedule.due(record), starters_value_);
+  }
+}
+
+bool AppendLoad::wait_until(BenchClock::time_point deadline) {
+  const MutexLock lock(mutex_);
+  // On schedule with a full window: what is due already starts as soon as a slot is free.
+  const bool starved = workload_.rate && free_.empty();
+  if (starved) deadline = std::max(deadline, BenchClock::now() + std::chrono::milliseconds(1));
+  while (!failure_ && BenchClock::now() < deadline) {
+    if (starved && !free_.empty()) break;
+    if (!changed_.wait_until(mutex_, deadline)) break;
+  }
+  return !failure_;
+}
+
+void AppendLoad::start(std::uint64_t slot, std::size_t lane, BenchClock::time_point due,
+                       BenchValue& value) {
+  Slot& mine = slots_[slot];
+  mine = {.started = due, .number = next_number_.fetch_add(1), .lane = lane};
+  const auto appended = client_.append_view(
+      streams_[lane],
+      {.time = {}, .key = {}, .value = value.with(mine.number), .level = {}, .fields = {}}, *this,
+      slot);
+  if (!appended) {
+    const MutexLock lock(mutex_);
+    if (!failure_) failure_ = appended.error();
+    ending_ = true;
+    --outstanding_;
+    changed_.notify_all();
+  }
+}
+
+void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) {
+  const auto now = BenchClock::now();
+  bool restart = !workload_.rate && first.has_value() && !ending_;
+  {
+    const MutexLock lock(mutex_);
+    restart = restart && now < tally_.end();
+    if (!first) {
+      if (!failure_) failure_ = first.error();
+      ending_ = true;
+    } else {
+      std::uint64_t offset = first->offset.value();
+      for (const std::uint64_t tag : tags) {
+        const Slot& slot = slots_[tag];
+        tally_.acknowledged(slot.started, now);
+        if (ledger_ != nullptr) ledger_->acknowledged(slot.lane, offset++, slot.number);
+      }
+    }
+    if (!restart) {
+      outstanding_ -= tags.size();
+      // On schedule the starter has to be woken only where it waits for a slot.
+      const bool awaited = free_.empty() || ending_;
+      free_.insert(free_.end(), tags.begin(), tags.end());
+      if (awaited) changed_.notify_all();
+    }
+  }
+  if (!restart) return;
+  // Fewer records in flight than lanes would leave some lanes without any.
+  const std::size_t step = slots_.size() < streams_.size() ? 1 : 0;
+  for (const std::uint64_t tag : tags) {
+    start(tag, (slots_[tag].lane + step) % streams_.size(), now, callbacks_value_);
+  }
+}
+
+namespace {
+
+constexpr std::chrono::milliseconds kPatience{1000};
+// Glances at the interruption are not free.
+constexpr std::uint64_t kGlanceEvery = 4096;
+
+Result<void> for_each_record(Client& client, const std::string& stream,
+                             const std::atomic<bool>& interrupted,
+                             const std::function<void(const ReadRecord&)>& visit) {
+  TailOptions options;
+  options.streams = {stream};
+  options.start.kind = TailStart::Kind::kEarliest;
+  options.skip_gaps = true;
+  TRY_ASSIGN(tail, client.tail(std::move(options)));
+  for (std::uint64_t items = 0;; ++items) {
+    TRY_ASSIGN(item, tail->next(kPatience));
+    if (const auto* record = std::get_if<ReadRecord>(&item)) {
+      visit(*record);
+    } else if (std::holds_alternative<Tail::End>(item)) {
+      return {};
+    } else if (interrupted) {
+      return fail(Errc::kCancelled, "interrupted");
+    }
+    if (items % kGlanceEvery == 0 && interrupted) return fail(Errc::kCancelled, "interrupted");
+  }
+}
+
+}  // namespace
+
+Result<RunResult> run_read_load(Client& client, const std::string& stream,
+                                const std::atomic<bool>& interrupted) {
+  RunResult result;
+  const auto start = BenchClock::now();
+  TRY(for_each_record(client, stream, interrupted, [&result](const ReadRecord& record) {
+    ++result.records;
+    result.bytes += record.value.size();
+  }));
+  result.seconds = std::chrono::duration<double>(BenchClock::now() - start).count();
+  return result;
+}
+
+Result<void> read_back(Client& client, const std::vector<std::string>& streams, AckLedger& ledger,
+                       const std::atomic<bool>& interrupted) {
+  for (std::size_t lane = 0; lane < streams.size(); ++lane) {
+    TRY(for_each_record(client, streams[lane], interrupted, [&](const ReadRecord& record) {
+      ledger.found(lane, record.offset.value(), BenchValue::number_in(record.value));
+    }));
+  }
+  return {};
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,161 @@
+#pragma once
+
+// The load on a real cluster: its streams, appends and reads, and the check of what was
+// acknowledged.
+
+#include <atomic>
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cli/bench/workload.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+
+namespace lignum::cli {
+
+// Remembers the acknowledged records of a benchmark: the number in each record and its offset.
+// After everything was read back, each record must be at its offset. Used by one thread.
+
+class AckLedger {
+ public:
+  // Number of records that are remembered. Further ones are only counted, as `unchecked`.
+  static constexpr std::size_t kEntriesMax = std::size_t{32} << 20;
+
+  explicit AckLedger(std::size_t lanes) : lanes_(lanes) {}
+
+  void acknowledged(std::size_t lane, std::uint64_t offset, std::uint64_t number);
+  // Called for each record that was read back.
+  void found(std::size_t lane, std::uint64_t offset, std::optional<std::uint64_t> number);
+
+  struct Result {
+    std::uint64_t acknowledged = 0;
+    std::uint64_t kept = 0;
+    // Records that are missing, or have another record at their offset.
+    std::uint64_t broken = 0;
+    // Acknowledged records that were not remembered.
+    std::uint64_t unchecked = 0;
+  };
+  // Called after everything was read back.
+  [[nodiscard]] Result result() const;
+
+ private:
+  struct Promise {
+    std::uint64_t offset = 0;
+    std::uint64_t number = 0;
+    bool kept = false;
+    auto operator<=>(const Promise&) const = default;
+  };
+
+  // The records of each lane, in the order of their acknowledgements; sorted when the first record
+  // is read back. In deques, because adding to a vector would sometimes copy all of it.
+  std::vector<std::deque<Promise>> lanes_;
+  bool sorted_ = false;
+  std::uint64_t acknowledged_ = 0;
+  std::uint64_t kept_ = 0;
+  std::uint64_t unchecked_ = 0;
+};
+
+// The streams that a benchmark appends to: an existing one, or new ones with one shard each in
+// different groups. New ones are deleted afterwards.
+
+class BenchStreams {
+ public:
+  // The ring chooses the group of a new stream. This many streams are tried for each group.
+  static constexpr std::size_t kTriesPerGroup = 64;
+
+  // Uses the stream with this name. Creates it with one shard if it does not exist. It is kept.
+  [[nodiscard]] static Result<BenchStreams> named(Client& client, const std::string& name);
+  // Creates PREFIX-0, PREFIX-1 ... in `groups` different groups. kInvalidArgument if the node has
+  // fewer data groups.
+  [[nodiscard]] static Result<BenchStreams> pinned(Client& client, std::string_view prefix,
+                                                   std::size_t groups);
+
+  [[nodiscard]] const std::vector<std::string>& names() const { return names_; }
+  // Deletes the streams that pinned() created. After an error it continues with the others, and
+  // returns the first error.
+  [[nodiscard]] Result<void> remove(Client& client);
+
+ private:
+  std::vector<std::string> names_;
+  std::vector<std::string> made_;
+};
+
+// The load of `bench append`, sent with the client library.
+//
+// In a closed loop each callback appends the next record to the same stream, so that no other
+// thread has to wake up. With a rate, the calling thread appends records on a schedule. Used for
+// one run; does not own the streams.
+
+class AppendLoad final : public AppendListener {
+ public:
+  // Returns the CPU seconds of the server so far; empty if they are unknown.
+  using ServerCpu = std::function<std::optional<double>()>;
+
+  // One lane for each stream, which has one shard. `ledger` may be null.
+  AppendLoad(Client& client, std::vector<std::string> streams, const Workload& workload,
+             AckLedger* ledger);
+
+  // Runs to the end of the measured time, and until all appends have outcomes. The first failed
+  // append ends the run with its error.
+  [[nodiscard]] Result<RunResult> run(const ServerCpu& cpu, const std::atomic<bool>& interrupted);
+
+  void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override;
+
+ private:
+  // The data of one append in flight; its tag is the index. Used only by the thread that starts the
+  // append, then by its callback.
+  struct Slot {
+    BenchClock::time_point started;
+    std::uint64_t number = 0;
+    std::size_t lane = 0;
+  };
+
+  // Appends a record with this slot. After an error the slot is free again, and the run ends.
+  void start(std::uint64_t slot, std::size_t lane, BenchClock::time_point due, BenchValue& value);
+  void start_all();
+  // Runs until the deadline, an interruption or a failure. Starts the records of `schedule`, which
+  // is null in a closed loop.
+  void go_on_until(BenchClock::time_point deadline, Schedule* schedule,
+                   const std::atomic<bool>& interrupted);
+  void start_due(Schedule& schedule, BenchClock::time_point now);
+  // Returns false if the run has failed.
+  bool wait_until(BenchClock::time_point deadline) EXCLUDES(mutex_);
+
+  Client& client_;
+  const std::vector<std::string> streams_;
+  const Workload workload_;
+  AckLedger* const ledger_;
+  std::vector<Slot> slots_;
+  // One for the thread that starts records, one for the callbacks.
+  BenchValue starters_value_;
+  BenchValue callbacks_value_;
+  std::atomic<std::uint64_t> next_number_{0};
+  std::atomic<bool> ending_{false};
+
+  Mutex mutex_;
+  ConditionVariable changed_;
+  Tally tally_ GUARDED_BY(mutex_);
+  std::vector<std::uint64_t> free_ GUARDED_BY(mutex_);
+  std::size_t outstanding_ GUARDED_BY(mutex_) = 0;
+  std::optional<Error> failure_ GUARDED_BY(mutex_);
+};
+
+// Reads one stream from its first record to its current watermark. Counts the bytes of the values.
+// kCancelled if interrupted.
+[[nodiscard]] Result<RunResult> run_read_load(Client& client, const std::string& stream,
+                                              const std::atomic<bool>& interrupted);
+
+// Reads the streams, each with one shard, and compares them with the lanes of the ledger.
+[[nodiscard]] Result<void> read_back(Client& client, const std::vector<std::string>& streams,
+                                     AckLedger& ledger, const std::atomic<bool>& interrupted);
+
+}  // namespace lignum::cli

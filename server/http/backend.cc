@@ -1,0 +1,81 @@
+#include "server/http/backend.h"
+
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/cluster/cluster_view.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/http/user_client.h"
+#include "server/process/access_log.h"
+
+namespace lignum::server::http {
+
+Result<std::string> ClusterState::json(Client& client, const NodeStat& own) {
+  const MutexLock lock(mutex_);
+  const auto now = std::chrono::steady_clock::now();
+  if (!seen_.empty() && now - seen_at_ < kFreshFor) return seen_;
+  TRY_ASSIGN(members, client.members());
+  const std::vector<NodeView> nodes = ask_all(members, clients_.options());
+  boost::json::object out = json_cluster(nodes, groups_of(nodes));
+  out["cluster"] = own.cluster_id;
+  out["node"] = own.node.value();
+  out["version"] = own.version;
+  seen_ = boost::json::serialize(out) + "\n";
+  seen_at_ = std::chrono::steady_clock::now();
+  return seen_;
+}
+
+Result<KnownStream> KnownStreams::find(const std::string& name, bool create, UserClient& client) {
+  TRY(client.check_append(name));
+  {
+    const MutexLock lock(mutex_);
+    const auto known = streams_.find(name);
+    if (known != streams_.end()) return known->second;
+  }
+  auto described = client.describe_stream(name);
+  if (!described && described.error().code() == Errc::kNotFound && create) {
+    described = client.create_stream(name, {});
+    if (described) log_.note(client.caller(), {.action = "create stream", .name = name});
+    // Another request has created it with other settings meanwhile.
+    const bool exists = !described && described.error().code() == Errc::kAlreadyExists;
+    if (exists) described = client.describe_stream(name);
+  }
+  if (!described) return std::unexpected(described.error());
+  const KnownStream stream{.id = described->id,
+                           .shards = static_cast<std::uint32_t>(described->shards.size())};
+  const MutexLock lock(mutex_);
+  if (streams_.size() < kStreamsMax) streams_.insert_or_assign(name, stream);
+  return stream;
+}
+
+void KnownStreams::forget(const std::string& name) {
+  const MutexLock lock(mutex_);
+  streams_.erase(name);
+}
+
+std::optional<RecentLines::Place> RecentLines::find(StreamId stream, std::uint64_t print) {
+  const MutexLock lock(mutex_);
+  for (const Lines* const lines : {&newer_, &older_}) {
+    const auto found = lines->find({stream, print});
+    if (found != lines->end()) return found->second;
+  }
+  return std::nullopt;
+}
+
+void RecentLines::add(std::uint64_t print, const Place& place) {
+  const MutexLock lock(mutex_);
+  if (newer_.size() >= kLinesMax) older_ = std::exchange(newer_, {});
+  newer_.insert_or_assign({place.stream, print}, place);
+}
+
+}  // namespace lignum::server::http

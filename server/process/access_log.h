@@ -1,0 +1,78 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/tls/login.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "server/access/caller.h"
+#include "server/logging.h"
+
+namespace lignum::server {
+
+// Logs logins, refusals and changes of streams, nodes and users in the node's own log:
+//
+//     access user=ada key=2 from=10.0.0.7:51234 client=logctl action="delete stream" name=app
+//            outcome=refused reason="..."
+//
+// (in one line). Names are escaped, and no line has any other part of a request. Every change is
+// logged. Equal logins or refusals of one machine appear once a minute; a later line has their
+// number as `count`. Beyond kRefusalsMax refusals or kLoginsMax logins a minute, only the number of
+// the others is logged, so nobody can fill the disk. Thread-safe.
+class AccessLog {
+ public:
+  static constexpr std::int64_t kMinuteUs = 60'000'000;
+  static constexpr std::size_t kRefusalsMax = 100;
+  static constexpr std::size_t kLoginsMax = 1000;
+
+  struct Event {
+    // "login", "create stream", "remove node".
+    std::string_view action;
+    // Of what it is done to; may be empty.
+    std::string_view name{};
+    // The reason of the refusal or failure; empty: it was done.
+    std::string_view failure{};
+    bool refused = false;
+    bool changes = true;
+  };
+
+  // Whose key a login has, and its number; 0 if nobody has such a key.
+  struct Holder {
+    std::string user;
+    std::uint32_t key = 0;
+  };
+  using FindHolder = std::function<Holder(const net::Login&)>;
+  // `logging` must outlive it.
+  AccessLog(Logging& logging, FindHolder find_holder)
+      : logging_(logging), find_holder_(std::move(find_holder)) {}
+
+  void note(const Caller& caller, const Event& event) EXCLUDES(mutex_);
+  // Logs that the caller was refused, if `error` says so; other errors are not logged.
+  void note_refusal(const Caller& caller, std::string_view action, const Error& error)
+      EXCLUDES(mutex_);
+  // The same at a given monotonic time.
+  void note_at(std::int64_t now_us, const Caller& caller, const Event& event) EXCLUDES(mutex_);
+
+ private:
+  // `from` is an address with or without the port.
+  [[nodiscard]] std::string line_of(const Caller& caller, std::string_view from,
+                                    const Event& event) const;
+
+  Logging& logging_;
+  const FindHolder find_holder_;
+  Mutex mutex_;
+  std::int64_t minute_ GUARDED_BY(mutex_) = -1;
+  // Lines of this minute without the port, and how often each was repeated.
+  std::map<std::string, std::uint64_t, std::less<>> lines_ GUARDED_BY(mutex_);
+  std::size_t refusals_ GUARDED_BY(mutex_) = 0;
+  std::size_t logins_ GUARDED_BY(mutex_) = 0;
+  std::uint64_t dropped_ GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace lignum::server

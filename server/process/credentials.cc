@@ -1,0 +1,207 @@
+#include "server/process/credentials.h"
+
+#include <fmt/format.h>
+#include <limits.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <ranges>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "net/tls/cluster_keys.h"
+#include "net/tls/tls_server.h"
+#include "net/tls/tls_session.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/config_file.h"
+#include "server/meta/cluster_map.h"
+#include "server/options.h"
+#include "storage/format/data_layout.h"
+#include "storage/format/file.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr const char* kTokenTemporaryName = "token.tmp";
+// Older versions came with it in compose.yaml.
+constexpr std::string_view kExample =
+    "7b1d1f0c5a0e4f0f9a3c2e6d8b4a1975c3e0f2d4b6a8978675645342312010ff";
+
+}  // namespace
+
+Result<std::string> read_token(const std::string& file) {
+  TRY_ASSIGN(text, read_small_file(file, "token file"));
+  text.erase(text.find_last_not_of(" \t\r\n") + 1);
+  if (text == kExample) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the token in '{}' is the example of an older compose.yaml, which "
+                            "everybody knows: write a new one to this file on every node, the "
+                            "output of 'openssl rand -hex 32'",
+                            file));
+  }
+  if (is_cluster_token(text)) return text;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("the token file '{}' must contain 64 hexadecimal digits in lower case: "
+                          "copy the file 'token' from the data directory of another node",
+                          file));
+}
+
+Result<void> TokenFile::load(const std::string& given) {
+  TRY_ASSIGN(exists, root_.exists(storage::kTokenFileName));
+  TRY_ASSIGN(member, root_.exists(storage::kIdentityFileName));
+  if (exists && (member || given.empty())) {
+    auto token = read_token(path_ + "/" + storage::kTokenFileName);
+    if (!token) {
+      // The operator may have put a new file there that belongs to somebody else.
+      const std::string& why = token.error().message();
+      const bool foreign = why.contains("Permission denied");
+      return fail(foreign ? Errc::kPermissionDenied : token.error().code(), why);
+    }
+    token_ = *std::move(token);
+    stored_ = true;
+    // That file may be gone since the node has joined.
+    const auto other = given.empty() ? Result<std::string>(token_) : read_token(given);
+    given_differs_ = other && *other != token_;
+    return {};
+  }
+  if (given.empty()) return {};
+  TRY_ASSIGN(token, read_token(given));
+  token_ = std::move(token);
+  return {};
+}
+
+Result<void> TokenFile::store(const std::string& token) {
+  if (token.empty() || stored_) return {};
+  TRY_ASSIGN(leftover, root_.exists(kTokenTemporaryName));
+  if (leftover) TRY(root_.remove(kTokenTemporaryName));
+  TRY_ASSIGN(file, root_.open(kTokenTemporaryName, storage::OpenMode::kCreate));
+  // Before there is anything to read.
+  using std::filesystem::perms;
+  std::error_code error;
+  std::filesystem::permissions(path_ + "/" + kTokenTemporaryName,
+                               perms::owner_read | perms::owner_write, error);
+  if (error) return fail(Errc::kIo, fmt::format("{}: {}", path_, error.message()));
+  TRY(file->write_at(0, std::as_bytes(std::span(token))));
+  TRY(file->sync());
+  TRY(root_.rename(kTokenTemporaryName, storage::kTokenFileName));
+  TRY(root_.sync());
+  token_ = token;
+  stored_ = true;
+  return {};
+}
+
+void NodeKeys::learn(const std::string& token) {
+  if (token.empty() || keys() != nullptr) return;
+  // It was checked when it was read or applied.
+  auto derived = net::ClusterKeys::derive(token);
+  CHECK(derived.has_value());
+  server_->set_keys(*derived);
+  const MutexLock lock(mutex_);
+  keys_ = *derived;
+  client_ = std::make_shared<const net::TlsClient>(**derived);
+}
+
+std::shared_ptr<const net::TlsClient> NodeKeys::client() const {
+  const MutexLock lock(mutex_);
+  return client_;
+}
+
+std::shared_ptr<const net::ClusterKeys> NodeKeys::keys() const {
+  const MutexLock lock(mutex_);
+  return keys_;
+}
+
+std::string NodeKeys::public_key() const {
+  const MutexLock lock(mutex_);
+  return keys_ ? keys_->public_key() : std::string();
+}
+
+namespace {
+
+std::vector<std::string> names_of(const Options& options) {
+  std::vector<std::string> names = {"localhost", "127.0.0.1", "::1"};
+  const auto add = [&names](std::string name) {
+    // These stand for all addresses.
+    if (name.empty() || name == "0.0.0.0" || name == "::") return;
+    if (std::ranges::find(names, name) == names.end()) names.push_back(std::move(name));
+  };
+  std::array<char, HOST_NAME_MAX + 1> buffer{};
+  const std::string machine =
+      ::gethostname(buffer.data(), buffer.size() - 1) == 0 ? buffer.data() : "";
+  // The system accepts any text.
+  const bool usable = std::ranges::all_of(machine, [](unsigned char letter) {
+    return std::isalnum(letter) != 0 || letter == '-' || letter == '.' || letter == '_';
+  });
+  if (usable) add(machine);
+  for (const std::string& address : {options.listen, options.advertise, options.http}) {
+    if (const auto place = parse_host_port(address)) add(place->host);
+  }
+  for (const auto name : options.tls_names | std::views::split(',')) {
+    add(std::string(name.begin(), name.end()));
+  }
+  return names;
+}
+
+}  // namespace
+
+CertificateKeeper::CertificateKeeper(const Options& options, net::TlsServer& server,
+                                     std::function<void(const std::string&)> report)
+    : certificate_file_(options.tls_certificate),
+      key_file_(options.tls_key),
+      names_(names_of(options)),
+      server_(server),
+      report_(std::move(report)) {}
+
+Result<void> CertificateKeeper::start(const net::ClusterKeys* keys, TimeMs now) {
+  return certificate_file_.empty() ? sign(keys, now) : read_files();
+}
+
+void CertificateKeeper::on_tick(const net::ClusterKeys* keys, TimeMs now) {
+  const Result<void> done = start(keys, now);
+  const std::string trouble = done ? "" : done.error().message();
+  if (trouble == trouble_ && trouble != reported_) {
+    if (!trouble.empty()) report_(trouble + "; the node keeps the certificate that it has");
+    reported_ = trouble;
+  }
+  trouble_ = trouble;
+}
+
+Result<void> CertificateKeeper::read_files() {
+  TRY_ASSIGN(chain, read_small_file(certificate_file_, "certificate"));
+  TRY_ASSIGN(key, read_small_file(key_file_, "key of the certificate"));
+  if (chain == used_.chain && key == used_.key) return {};
+  net::ClusterKeys::Certificate found{.chain = std::move(chain), .key = std::move(key)};
+  if (const auto taken = server_.set_certificate(found); !taken) {
+    return fail(taken.error().code(),
+                fmt::format("tls.certificate '{}' with tls.key '{}': {}", certificate_file_,
+                            key_file_, taken.error().message()));
+  }
+  used_ = std::move(found);
+  return {};
+}
+
+Result<void> CertificateKeeper::sign(const net::ClusterKeys* keys, TimeMs now) {
+  // Also if the clock was set back: a certificate of the future is not valid yet.
+  const bool fresh = signed_at_ != 0 && now >= signed_at_ && now - signed_at_ < kSignEvery;
+  if (keys == nullptr || fresh) return {};
+  TRY_ASSIGN(certificate, keys->sign_certificate(names_, now));
+  TRY(server_.set_certificate(certificate));
+  signed_at_ = now;
+  return {};
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,223 @@
+#include "server/process/resources.h"
+
+#include <fmt/format.h>
+#include <malloc.h>
+#include <pwd.h>
+#include <sys/resource.h>
+#include <sys/types.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <fstream>
+#include <limits>
+#include <map>
+#include <optional>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "server/base/ports.h"
+#include "server/logging.h"
+#include "server/options.h"
+
+namespace lignum::server {
+
+std::uint64_t resident_bytes() {
+  std::ifstream statm("/proc/self/statm");
+  std::uint64_t total = 0;
+  std::uint64_t resident = 0;
+  if (!(statm >> total >> resident)) return 0;
+  return resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+std::int64_t process_cpu_us() {
+  rusage usage{};
+  if (::getrusage(RUSAGE_SELF, &usage) != 0) return 0;
+  constexpr std::int64_t kSecond = 1'000'000;
+  return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * kSecond + usage.ru_utime.tv_usec +
+         usage.ru_stime.tv_usec;
+}
+
+std::string user_name() {
+  const uid_t user = ::geteuid();
+  // Called at a start that fails, by one thread.
+  const passwd* const entry = ::getpwuid(user);  // NOLINT(concurrency-mt-unsafe)
+  return entry == nullptr ? std::to_string(user) : entry->pw_name;
+}
+
+std::string absolute_path(const std::string& path) {
+  std::error_code error;
+  std::filesystem::path absolute = std::filesystem::absolute(path, error).lexically_normal();
+  if (error) return path;
+  // Of "data/".
+  if (!absolute.has_filename()) absolute = absolute.parent_path();
+  return absolute;
+}
+
+FileLimit raise_file_limit() {
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return {};
+  const std::uint64_t before = limit.rlim_cur;
+  if (limit.rlim_cur < limit.rlim_max) {
+    limit.rlim_cur = limit.rlim_max;
+    // Where that is refused what there was remains.
+    if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) return {.before = before, .now = before};
+  }
+  return {.before = before, .now = limit.rlim_cur};
+}
+
+std::size_t connections_within(std::uint64_t files, std::size_t wanted) {
+  if (files == 0) return wanted;
+  const std::uint64_t kept = std::min<std::uint64_t>(kFilesBesideConnections, files / 2);
+  return std::min<std::uint64_t>(wanted, files - kept);
+}
+
+namespace {
+
+namespace fs = std::filesystem;
+
+// Of one group.
+constexpr std::uint64_t kCacheMin = std::uint64_t{64} << 10;
+constexpr std::uint64_t kCacheMax = std::uint64_t{8} << 20;
+// One message of the largest size is always taken.
+constexpr std::uint64_t kMessagesMin = std::uint64_t{17} << 20;
+// Heaps of malloc: each keeps some of what was freed.
+constexpr int kArenasMax = 4;
+// Megabytes come and go with every read and every batch: getting them from the kernel each time
+// cost a read from the page cache 40 % of its rate. A small container cannot keep as much.
+constexpr std::uint64_t kKeptMin = std::uint64_t{256} << 10;
+constexpr std::uint64_t kKeptMax = std::uint64_t{8} << 20;
+constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
+
+// A file that holds one number; no limit where it is missing or says "max".
+std::uint64_t read_limit(const fs::path& file) {
+  std::ifstream in(file);
+  std::uint64_t bytes = 0;
+  return in >> bytes ? bytes : kNoLimit;
+}
+
+// The path of this process in the hierarchy that has the controller "memory", by version.
+std::map<int, std::string> own_groups(const fs::path& root) {
+  std::map<int, std::string> groups;
+  std::ifstream in(root / "proc/self/cgroup");
+  for (std::string line; std::getline(in, line);) {
+    // number:controllers:path
+    const auto first = line.find(':');
+    const auto second = line.find(':', first + 1);
+    if (second == std::string::npos) continue;
+    const std::string controllers = "," + line.substr(first + 1, second - first - 1) + ",";
+    if (controllers == ",,") groups[2] = line.substr(second + 1);
+    if (controllers.contains(",memory,")) groups[1] = line.substr(second + 1);
+  }
+  return groups;
+}
+
+// The lowest limit from the group at `path` up to the top of what is mounted at `place`.
+std::uint64_t lowest_limit(const fs::path& place, const fs::path& path) {
+  constexpr std::array<std::string_view, 3> kFiles = {"memory.max", "memory.high",
+                                                      "memory.limit_in_bytes"};
+  std::uint64_t lowest = kNoLimit;
+  for (fs::path at = path;; at = at.parent_path()) {
+    for (const std::string_view file : kFiles) {
+      lowest = std::min(lowest, read_limit(place / at / file));
+    }
+    if (at.empty()) return lowest;
+  }
+}
+
+std::uint64_t machine_bytes(const fs::path& root) {
+  std::ifstream in(root / "proc/meminfo");
+  std::string name;
+  std::uint64_t kilobytes = 0;
+  return in >> name >> kilobytes && name == "MemTotal:" ? kilobytes * 1024 : kNoLimit;
+}
+
+}  // namespace
+
+MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
+                       std::uint32_t groups) {
+  MemoryPlan plan;
+  if (asked) {
+    plan.total = *asked;
+  } else if (limit != 0) {
+    plan.total = std::min(MemoryPlan::kDefault, limit / 4 * 3);
+  }
+  const std::uint64_t caches = plan.total / 8;
+  plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, kCacheMax);
+  const std::uint64_t rest = plan.total - std::min(plan.total, MemoryPlan::kFixed + caches);
+  plan.messages = std::max<std::uint64_t>(rest / MemoryPlan::kCopies, kMessagesMin);
+  plan.kept = std::clamp<std::uint64_t>(plan.total / 64, kKeptMin, kKeptMax);
+  return plan;
+}
+
+void tune_malloc(const MemoryPlan& plan) {
+  ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(plan.kept));
+  ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(plan.kept));
+  ::mallopt(M_ARENA_MAX, kArenasMax);
+}
+
+void trim_malloc(const MemoryPlan& plan) {
+  const std::size_t free = ::mallinfo2().fordblks;
+  if (free > static_cast<std::size_t>(kArenasMax) * plan.kept) ::malloc_trim(0);
+}
+
+std::uint64_t memory_limit(const std::filesystem::path& root) {
+  std::uint64_t lowest = machine_bytes(root);
+  const std::map<int, std::string> groups = own_groups(root);
+  std::ifstream in(root / "proc/self/mountinfo");
+  for (std::string line; std::getline(in, line);) {
+    // id parent device root place options ... - type source options
+    const auto dash = line.find(" - ");
+    if (dash == std::string::npos) continue;
+    std::istringstream front(line.substr(0, dash));
+    std::istringstream back(line.substr(dash + 3));
+    std::string skipped;
+    std::string top;
+    std::string place;
+    std::string type;
+    if (!(front >> skipped >> skipped >> skipped >> top >> place) || !(back >> type)) continue;
+    const auto own = groups.find(type == "cgroup2" ? 2 : type == "cgroup" ? 1 : 0);
+    if (own == groups.end()) continue;
+    // A container may see only its own part of the hierarchy, under its name outside.
+    const fs::path below = fs::path(own->second).lexically_relative(top);
+    const bool inside = !below.empty() && *below.begin() != "..";
+    lowest = std::min(lowest, lowest_limit(root / fs::path(place).relative_path(),
+                                           inside && below != "." ? below : fs::path()));
+  }
+  return lowest == kNoLimit ? 0 : lowest;
+}
+
+Resources::Resources(const Options& options, Logging& logging)
+    : files_(raise_file_limit().now),
+      connections_(connections_within(files_, options.connections_max)) {
+  const std::size_t wanted = options.connections_max + kFilesBesideConnections;
+  if (files_ < wanted) {
+    logging.write(Severity::kWarn,
+                  fmt::format("only {} files may be open, but {} connections and the log may need "
+                              "{}: raise LimitNOFILE= of the service, or 'ulimit -Hn'. Until then "
+                              "at most {} connections are accepted",
+                              files_, options.connections_max, wanted, connections_));
+  }
+  const std::uint64_t limit = memory_limit();
+  const std::optional<std::uint64_t>& asked = options.memory_max;
+  memory_ = plan_memory(asked, limit, options.groups);
+  tune_malloc(memory_);
+  if (asked && limit != 0 && *asked > limit) {
+    logging.write(Severity::kWarn,
+                  fmt::format("limits.memory is {}, but the machine or the container has only {}: "
+                              "the kernel may kill this process",
+                              print_size(*asked), print_size(limit)));
+  }
+}
+
+void Resources::give_back_memory(std::uint64_t traffic) {
+  if (traffic - std::exchange(traffic_, traffic) < memory_.kept) trim_malloc(memory_);
+}
+
+}  // namespace lignum::server

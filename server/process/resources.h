@@ -1,0 +1,109 @@
+#pragma once
+
+// What the process may use of its machine: memory, descriptors and threads, and how it divides
+// them.
+
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+#include <string>
+
+#include "server/logging.h"
+#include "server/options.h"
+
+namespace lignum::server {
+
+// 0 if unknown.
+[[nodiscard]] std::uint64_t resident_bytes();
+// User and system time since the start of the process, in microseconds.
+[[nodiscard]] std::int64_t process_cpu_us();
+
+// The user that the process runs as: its name, or its number if it has none.
+[[nodiscard]] std::string user_name();
+
+// The same path from the root on, for logs and `stat`: their readers are in other directories.
+[[nodiscard]] std::string absolute_path(const std::string& path);
+
+// Limits for the number of open files.
+struct FileLimit {
+  std::uint64_t before = 0;
+  std::uint64_t now = 0;
+};
+// Raises the soft limit to the hard limit. Call it early; child processes inherit the limit.
+FileLimit raise_file_limit();
+
+// Files that may be open beside connections: one for each segment of 64 MiB, two for each group,
+// some for the database.
+inline constexpr std::size_t kFilesBesideConnections = 4096;
+
+// Returns how many of the `wanted` connections are allowed if the process may open `files` files
+// (0: unknown). 4096 files are reserved for storage, or half of them if there are few. Without a
+// free file a log refuses appends or ends the process.
+[[nodiscard]] std::size_t connections_within(std::uint64_t files, std::size_t wanted);
+
+// The memory limits of the process and its parts. limits.memory is for the whole process and is
+// divided once, at the start:
+//
+//     fixed     code, threads, the state database, indexes of logs
+//     cache     the newest records of every group, for readers that follow
+//     messages  requests and replies of all connections. There are up to kCopies copies of each
+//     byte
+//               of a request: one as received, and two on the way to the disk
+//
+// A request that finds no room is refused with kOverloaded, and clients repeat it.
+struct MemoryPlan {
+  static constexpr std::uint64_t kDefault = std::uint64_t{512} << 20;
+  static constexpr std::uint64_t kFixed = std::uint64_t{32} << 20;
+  static constexpr std::uint64_t kCopies = 3;
+
+  std::uint64_t total = kDefault;
+  std::uint64_t messages = 0;
+  // For each group.
+  std::size_t cache = 0;
+  // How much freed memory malloc may keep, in one piece.
+  std::size_t kept = 0;
+};
+
+// Divides the memory. `asked` is the setting. If it is empty, the total is kDefault, but at most
+// three quarters of `limit`.
+[[nodiscard]] MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
+                                     std::uint32_t groups);
+
+// Configures malloc to keep no more than the plan allows. Called before any thread starts.
+void tune_malloc(const MemoryPlan& plan);
+// Returns freed memory to the system if malloc keeps much. Other threads that need memory wait
+// meanwhile, for some milliseconds.
+void trim_malloc(const MemoryPlan& plan);
+
+// Returns the memory of the machine, or the limit of its control group (container or service) if
+// that is lower. Control groups are nested, and the lowest limit counts. Reads versions 1 and 2,
+// also side by side. `root` contains /proc and the mounted control groups; tests use another one.
+// 0: unknown.
+[[nodiscard]] std::uint64_t memory_limit(const std::filesystem::path& root = "/");
+
+// Raises the limit of open files and divides the memory. Warns if the settings ask for more than
+// there is. Created before anything opens files or takes much memory, and before any thread starts.
+class Resources {
+ public:
+  Resources(const Options& options, Logging& logging);
+
+  // How many files may be open.
+  [[nodiscard]] std::uint64_t files() const { return files_; }
+  // How many connections of clients are allowed.
+  [[nodiscard]] std::size_t connections() const { return connections_; }
+  [[nodiscard]] const MemoryPlan& memory() const { return memory_; }
+
+  // Returns memory that malloc keeps after a burst to the system. `traffic` counts the bytes that
+  // were received and sent since the start. Called about once a second.
+  void give_back_memory(std::uint64_t traffic);
+
+ private:
+  std::uint64_t files_ = 0;
+  std::size_t connections_ = 0;
+  MemoryPlan memory_;
+  // At the last call.
+  std::uint64_t traffic_ = 0;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,76 @@
+#pragma once
+
+// The services: one function for each kind of client request. dispatch() calls them.
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "net/proto/client.pb.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/router.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/node.h"
+
+namespace lignum::server {
+
+// The append service: checks the batch, passes it to the group of its shard, and sends the reply.
+//
+// The batch is checked here, on the connection's lane, so that groups on one lane do not wait for
+// the checks of others. All later work is constant for each batch (rule A6).
+
+void serve_append(const Router& router, Call call, Respond respond);
+
+// The read services: read batches of a shard from an offset on, and get the first and next offset
+// of a shard.
+
+void serve_read(const Router& router, const Call& call, Respond respond);
+void serve_offsets(const Router& router, const Call& call, Respond respond);
+
+// Reads a whole group for a backup (server/group/group_reader.h).
+void serve_read_group(const Router& router, const NodeFacts& facts, const Call& call,
+                      Respond respond);
+
+// The stream services: create, list, describe, trim, change and delete streams.
+
+void serve_create_stream(const Router& router, const Call& call, Respond respond);
+// Leaves out what the caller has no right to.
+void serve_list_streams(const Router& router, const AccessPolicy& access, const Call& call,
+                        Respond respond);
+// Asks the group of each shard. If a group is halted, the reply marks its shards as unavailable.
+void serve_describe_stream(const Router& router, const Call& call, Respond respond);
+void serve_trim(const Router& router, const Call& call, Respond respond);
+void serve_change_stream(const Router& router, const Call& call, Respond respond);
+void serve_delete_stream(const Router& router, const Call& call, Respond respond);
+
+// Returns the host:port at which clients reach a node. Empty if it is unknown.
+using AddressOf = std::function<std::optional<std::string>(NodeId)>;
+
+void serve_routing(const Router& router, const AddressOf& address_of, Respond respond);
+// Leaves out what the caller has no right to.
+void serve_resolve(const Router& router, const AccessPolicy& access, const Call& call,
+                   Respond respond);
+void serve_init_producer(const Router& router, const Call& call, Respond respond);
+
+// Lists the members from this node's copy of the catalogue: at once, or when that is newer than the
+// client's.
+void serve_cluster(const Router& router, const Call& call, Respond respond);
+// True if the request itself proves that its sender has the cluster's token: that of a new node of
+// an older version, which does not encrypt. Only with --insecure.
+[[nodiscard]] bool shows_token(const Router& router, const AccessPolicy& access,
+                               const wire::Request& request);
+// Only the leader of group 0 can do this. Other nodes reply with kNotLeader and name the leader.
+// While there are no users, a node that serves only its own machine also tells the token.
+void serve_join(const Router& router, const AccessPolicy& access, const Call& call,
+                Respond respond);
+void serve_drain_node(const Router& router, const Call& call, Respond respond);
+void serve_add_groups(const Router& router, const Call& call, Respond respond);
+void serve_remove_node(const Router& router, const Call& call, Respond respond);
+
+// Lists users. Administrators also change them, and get their keys.
+
+void serve_users(const ServiceContext& context, const Call& call, Respond respond);
+
+}  // namespace lignum::server
