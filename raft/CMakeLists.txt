@@ -3,11 +3,13 @@ lignum_library(lignum_vocabulary SOURCES base/check.cc base/error.cc base/mutant
 
 lignum_library(lignum_raft
   SOURCES
+    commitment.cc
     config_history.cc
     core.cc
     describe.cc
     election.cc
     invariants.cc
+    leader.cc
     log_acceptance.cc
     log_view.cc
     membership.cc
@@ -16,9 +18,7 @@ lignum_library(lignum_raft
     progress.cc
     quorum.cc
     read_tracker.cc
-    reads.cc
     reconfiguration.cc
     recovery.cc
-    replication.cc
     write_tracker.cc
   PUBLIC lignum_vocabulary)

@@ -20,6 +20,7 @@
 #include "raft/entry.h"
 #include "raft/hard_state.h"
 #include "raft/invariants.h"
+#include "raft/leader.h"
 #include "raft/membership.h"
 #include "raft/messages.h"
 #include "raft/options.h"
@@ -64,6 +65,18 @@ std::optional<ReplicaId> Core::State::known_leader() const {
   if (leading() != nullptr) return self;
   const auto* const follower = std::get_if<Follower>(&role);
   return follower == nullptr ? std::nullopt : follower->leader;
+}
+
+Leader::Context Core::State::context() {
+  return {.options = options,
+          .self = self,
+          .term = hard_state.term,
+          .log = log,
+          .configs = configs,
+          .commit = commit,
+          .read_sequence = reads.sequence(),
+          .send = [this](const ReplicaId& to, MessageBody body) { send(to, std::move(body)); },
+          .snapshots = send_snapshot};
 }
 
 Role Core::State::role_name() const {
@@ -278,26 +291,19 @@ void Core::on_persisted(const WriteToken& token) {
 }
 
 void Core::supply(const Fetch& fetch, std::vector<Entry> entries) {
-  checked(*this, [&] { state_->supply(fetch, std::move(entries)); });
+  Leader* const leader = state_->leading();
+  if (leader == nullptr) return;
+  checked(*this, [&] { leader->supply(state_->context(), fetch, std::move(entries)); });
 }
 
 void Core::supply_failed(const Fetch& fetch) {
-  checked(*this, [&] {
-    Progress* const progress = state_->open_progress(fetch.to, fetch.session);
-    if (progress == nullptr || !progress->fetching()) return;
-    progress->set_fetching(false);
-    if (progress->state() == ProgressState::kSnapshot) return;
-    state_->ask_for_snapshot(fetch.to, *progress);
-  });
+  Leader* const leader = state_->leading();
+  if (leader != nullptr) checked(*this, [&] { leader->supply_failed(state_->context(), fetch); });
 }
 
 void Core::on_snapshot_sent(const SendSnapshot& request, std::optional<LogId> sent) {
-  checked(*this, [&] {
-    Progress* const progress = state_->open_progress(request.to, request.session);
-    if (progress == nullptr) return;
-    const auto index = sent ? std::optional<Index>(sent->index) : std::nullopt;
-    if (progress->on_snapshot_sent(request.transfer, index)) state_->sends_due = true;
-  });
+  Leader* const leader = state_->leading();
+  if (leader != nullptr) checked(*this, [&] { leader->on_snapshot_sent(request, sent); });
 }
 
 void Core::on_compacted(LogId base) {
@@ -333,23 +339,12 @@ void Core::forget_leader() {
 }
 
 void Core::on_unreachable(ReplicaId peer) {
-  checked(*this, [&] {
-    Leader* const leader = state_->leading();
-    if (leader == nullptr) return;
-    const auto found = leader->progress.find(peer);
-    if (found == leader->progress.end()) return;
-    found->second.on_unreachable();
-    state_->sends_due = true;
-  });
+  Leader* const leader = state_->leading();
+  if (leader != nullptr) checked(*this, [&] { leader->on_unreachable(peer); });
 }
 
 Result<std::uint64_t> Core::read_index() {
-  return checked(*this, [&] {
-    auto id = state_->read_index();
-    // Reads that arrive before the output is taken share one round.
-    if (id) state_->sends_due = true;
-    return id;
-  });
+  return checked(*this, [&] { return state_->read_index(); });
 }
 
 void Core::on_damaged(Index from) {
@@ -363,9 +358,10 @@ void Core::on_damaged(Index from) {
 
 bool Core::has_output() const {
   const State& state = *state_;
+  const bool sends_due = state.leading() != nullptr && state.leading()->sends_due();
   return state.writes.has_op() || !state.send_now.empty() || !state.send_snapshot.empty() ||
          !state.reads_ready.empty() || state.role_change || state.commit_moved ||
-         state.divergence || state.sends_due;
+         state.divergence || sends_due;
 }
 
 Output Core::take_output() {
@@ -379,7 +375,8 @@ void Core::take_output(Output& output) {
   output.fetch.clear();
   state.campaigned = false;
   state.begin_read_round();
-  if (state.sends_due) state.plan_sends(output.fetch);
+  Leader* const leader = state.leading();
+  if (leader != nullptr && leader->sends_due()) leader->plan_sends(state.context(), output.fetch);
   output.persist = state.writes.take(state.log.last(), state.log.truncation());
   state.log.submit();
   hand_over(state.send_snapshot, output.send_snapshot);
@@ -402,7 +399,7 @@ std::optional<ReplicaId> Core::vote() const { return state_->hard_state.vote; }
 std::optional<ReplicaId> Core::leader() const { return state_->known_leader(); }
 std::optional<Index> Core::leadership_start() const {
   const Leader* const leader = std::as_const(*state_).leading();
-  return leader == nullptr ? std::nullopt : std::optional<Index>(leader->start);
+  return leader == nullptr ? std::nullopt : std::optional<Index>(leader->start());
 }
 LogId Core::base() const { return state_->log.base(); }
 LogId Core::last() const { return state_->log.last(); }
@@ -416,17 +413,23 @@ const Membership& Core::membership() const { return state_->membership(); }
 const Membership& Core::membership_at(Index index) const {
   return state_->configs.at(index).membership;
 }
+bool Core::alone() const {
+  const Membership& members = membership();
+  return !members.joint() && members.learners.empty() && members.voters.size() == 1 &&
+         members.voters.front() == self();
+}
+
 bool Core::damaged() const { return state_->damaged; }
 bool Core::transferring() const {
   const Leader* const leader = std::as_const(*state_).leading();
-  return leader != nullptr && leader->transfer.has_value();
+  return leader != nullptr && leader->transferring();
 }
 
 std::vector<PeerStatus> Core::peers() const {
   std::vector<PeerStatus> peers;
   const Leader* const leader = std::as_const(*state_).leading();
   if (leader == nullptr) return peers;
-  for (const auto& [replica, progress] : leader->progress) {
+  for (const auto& [replica, progress] : leader->followers()) {
     peers.push_back({.replica = replica,
                      .match = progress.match(),
                      .next = progress.next(),
@@ -437,9 +440,10 @@ std::vector<PeerStatus> Core::peers() const {
 }
 
 CoreLoad Core::load() const {
-  CoreLoad load{.uncommitted_bytes = state_->uncommitted_bytes, .reads = state_->reads.size()};
+  CoreLoad load{.uncommitted_bytes = 0, .reads = state_->reads.size()};
   if (const Leader* const leader = std::as_const(*state_).leading()) {
-    for (const auto& [replica, progress] : leader->progress) {
+    load.uncommitted_bytes = leader->uncommitted_bytes();
+    for (const auto& [replica, progress] : leader->followers()) {
       load.inflight_bytes += progress.inflights().bytes();
     }
   }

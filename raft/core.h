@@ -188,6 +188,8 @@ class Core {
   [[nodiscard]] const Membership& membership() const;
   // The configuration in force at `index`, which is not below base() or the commit index at boot.
   [[nodiscard]] const Membership& membership_at(Index index) const;
+  // This replica is the only member of its group.
+  [[nodiscard]] bool alone() const;
   [[nodiscard]] bool damaged() const;
   // Leader only: every other member, in rising order.
   [[nodiscard]] std::vector<PeerStatus> peers() const;

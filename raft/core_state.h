@@ -1,8 +1,9 @@
 #pragma once
 
-// The state of a Core. Private to raft/: election.cc, replication.cc, log_acceptance.cc,
-// reconfiguration.cc and reads.cc each implement one part of the protocol on it. core.cc connects
-// them to the interface, and invariants.cc checks the state.
+// The state of a Core. Private to raft/: election.cc, commitment.cc, log_acceptance.cc and
+// reconfiguration.cc each implement one part of the protocol on it. What a leader knows of its
+// followers and sends them is in leader.h. core.cc connects them to the interface, and
+// invariants.cc checks the state.
 
 #include <cstddef>
 #include <cstdint>
@@ -15,12 +16,11 @@
 #include "raft/base/random.h"
 #include "raft/config_history.h"
 #include "raft/core.h"
+#include "raft/leader.h"
 #include "raft/log_view.h"
 #include "raft/membership.h"
-#include "raft/progress.h"
 #include "raft/quorum.h"
 #include "raft/read_tracker.h"
-#include "raft/ring.h"
 #include "raft/write_tracker.h"
 
 namespace lignum::raft {
@@ -41,21 +41,6 @@ struct Candidate {
   std::map<ReplicaId, bool> votes;
 };
 
-struct Leader {
-  // Index of the no-op entry that this leader appended first.
-  Index start;
-  // Every other member. A removed member stays until it knows that it was removed (let_members_go).
-  std::map<ReplicaId, Progress> progress;
-  bool members_leave = false;
-  Ticks heartbeat_elapsed = 0;
-  struct Transfer {
-    ReplicaId to;
-    Ticks elapsed = 0;
-    bool told = false;
-  };
-  std::optional<Transfer> transfer;
-};
-
 struct Core::State {
   State(const Options& tuning, Boot boot);
 
@@ -72,9 +57,6 @@ struct Core::State {
 
   // ---- election.cc: timers, votes, leadership.
   void tick();
-  void tick_leader();
-  // True if a majority of voters has replied since the last call (thesis 6.2).
-  bool heard_a_majority();
   void campaign(Campaign kind);
   // Follows `leader` (none: not known yet) in `term`, which is not below the current one (CHECKed).
   void become_follower(Term term, std::optional<ReplicaId> leader);
@@ -85,28 +67,23 @@ struct Core::State {
   void on_timeout_now();
   void stand_back();
   Result<void> transfer_leadership(ReplicaId to);
-  void advance_transfer();
   [[nodiscard]] bool may_campaign() const;
   // True if this replica leads, or heard from its leader within an election timeout (thesis 4.2.3).
   [[nodiscard]] bool hears_leader() const;
 
-  // ---- replication.cc: how a leader serves its followers.
-  void plan_sends(std::vector<Fetch>& fetch);
-  void plan_send(const ReplicaId& to, Progress& progress, std::vector<Fetch>& fetch);
-  // Replaces an earlier request for this follower that the host has not taken yet.
-  void ask_for_snapshot(const ReplicaId& to, Progress& progress);
-  void send_append(const ReplicaId& to, Progress& progress, std::vector<Entry> entries);
-  void send_heartbeats();
-  void send_heartbeat(const ReplicaId& to, const Progress& progress);
+  // ---- commitment.cc: how entries are committed, and reads confirmed (thesis 3.6, 6.4).
+  Result<LogId> propose(Entry entry);
+  // Leader only.
+  LogId accept(Entry entry);
   void on_append_reply(const ReplicaId& from, const AppendReply& reply);
   void on_heartbeat_reply(const ReplicaId& from, const HeartbeatReply& reply);
-  void supply(const Fetch& fetch, std::vector<Entry> entries);
-  // The progress of `replica` if this replica leads and `session` has not ended; otherwise null.
-  Progress* open_progress(const ReplicaId& replica, Session session);
-  Result<LogId> propose(Entry entry);
-  LogId accept(Entry entry);
   void advance_commit();
-  void on_commit_advanced();
+  Result<std::uint64_t> read_index();
+  void on_read_request(const ReplicaId& from, const ReadRequest& request);
+  void on_read_reply(const ReplicaId& from, const ReadReply& reply);
+  void begin_read_round();
+  void release_reads();
+  void fail_reads();
 
   // ---- log_acceptance.cc: how a follower handles a leader's messages.
   void on_append(const ReplicaId& from, AppendEntries& request);
@@ -125,30 +102,16 @@ struct Core::State {
   // Checks that replicas which `joint` makes voters have caught up (Options::promotion_lag_max).
   Result<void> check_promotions(const Membership& joint) const;
   LogId append_membership(const Membership& membership);
-  // Makes a leader's followers match the configuration in force.
-  void refresh_progress();
   // If the newest configuration is committed: leaves it if it is joint, and gives up leadership if
   // this replica is no longer a voter.
   void on_membership_committed();
-  // A removed member is sent the log until it knows that it was removed. let_members_go() ends that
-  // for members that know it or are far behind, forget_stalled_leavers() for those that do not
-  // reply.
-  void let_members_go();
-  void forget_stalled_leavers();
-  void hand_over_and_step_down();
-
-  // ---- reads.cc: linearizable reads (thesis 6.4).
-  Result<std::uint64_t> read_index();
-  void on_read_request(const ReplicaId& from, const ReadRequest& request);
-  void on_read_reply(const ReplicaId& from, const ReadReply& reply);
-  void begin_read_round();
-  void release_reads();
-  void fail_reads();
 
   // ---- Shared.
   [[nodiscard]] const Membership& membership() const { return configs.latest().membership; }
   [[nodiscard]] Leader* leading() { return std::get_if<Leader>(&role); }
   [[nodiscard]] const Leader* leading() const { return std::get_if<Leader>(&role); }
+  // For a call of the Leader.
+  [[nodiscard]] Leader::Context context();
   [[nodiscard]] std::optional<ReplicaId> known_leader() const;
   [[nodiscard]] Role role_name() const;
   [[nodiscard]] Message message_to(const ReplicaId& to, MessageBody body) const;
@@ -192,14 +155,6 @@ struct Core::State {
   // True after a campaign until the next Output is taken: a burst of late ticks campaigns once.
   bool campaigned = false;
 
-  struct Uncommitted {
-    Index index;
-    std::size_t bytes = 0;
-  };
-  // Leader only. Bounded by Options::uncommitted_bytes_max.
-  Ring<Uncommitted> uncommitted;
-  std::size_t uncommitted_bytes = 0;
-
   ReadTracker reads;
 
   // Collected for the next Output.
@@ -209,8 +164,6 @@ struct Core::State {
   std::optional<RoleChange> role_change;
   std::optional<Index> divergence;
   bool commit_moved = false;
-  // True if there may be something new to send to a follower.
-  bool sends_due = false;
 };
 
 }  // namespace lignum::raft

@@ -13,6 +13,7 @@
 #include "raft/core_state.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"
+#include "raft/leader.h"
 #include "raft/membership.h"
 #include "raft/messages.h"
 #include "raft/output.h"
@@ -123,8 +124,8 @@ std::string text(const Candidate& candidate) {
 }
 
 std::string text(const Leader& leader) {
-  std::string line = "leader since " + text(leader.start);
-  for (const auto& [replica, progress] : leader.progress) {
+  std::string line = "leader since " + text(leader.start());
+  for (const auto& [replica, progress] : leader.followers()) {
     line += " {" + text(replica) + " session " + text(progress.session()) + " state " +
             text(static_cast<std::uint64_t>(progress.state())) + " transfer " +
             text(progress.transfer()) + " match " + text(progress.match()) + " next " +
@@ -133,7 +134,7 @@ std::string text(const Leader& leader) {
             " window " + text(progress.inflights().count()) + '/' +
             text(progress.inflights().bytes()) + '}';
   }
-  if (leader.transfer) line += " transfer to " + text(leader.transfer->to);
+  if (const auto heir = leader.heir()) line += " transfer to " + text(*heir);
   return line;
 }
 

@@ -14,11 +14,11 @@
 #include "raft/core.h"
 #include "raft/core_state.h"
 #include "raft/entry.h"
+#include "raft/leader.h"
 #include "raft/membership.h"
 #include "raft/messages.h"
 #include "raft/options.h"
 #include "raft/output.h"
-#include "raft/progress.h"
 #include "raft/quorum.h"
 
 namespace lignum::raft {
@@ -48,9 +48,13 @@ void Core::State::tick() {
   if (damaged) return;
   reads.tick(options.election_ticks, reads_ready);
   ++election_elapsed;
-  if (leading() != nullptr) {
-    tick_leader();
-    return;
+  if (Leader* const leader = leading()) {
+    if (election_elapsed >= options.election_ticks) {
+      election_elapsed = 0;
+      const bool heard = leader->heard_a_majority(context());
+      if (!heard && options.check_quorum) return become_follower(hard_state.term, std::nullopt);
+    }
+    return leader->tick(context());
   }
   if (campaigned || !may_campaign()) return;
   // The only voter of a group has nobody to wait for, and its own vote is never lost.
@@ -58,37 +62,6 @@ void Core::State::tick() {
                      membership().voters.front() == self;
   const bool due = alone ? role_name() == Role::kFollower : election_elapsed >= election_timeout;
   if (due) campaign(Campaign::kPreVote);
-}
-
-void Core::State::tick_leader() {
-  Leader* const leader = leading();
-  if (election_elapsed >= options.election_ticks) {
-    election_elapsed = 0;
-    forget_stalled_leavers();
-    if (!heard_a_majority() && options.check_quorum) {
-      become_follower(hard_state.term, std::nullopt);
-      return;
-    }
-  }
-  if (leader->transfer && ++leader->transfer->elapsed >= options.election_ticks) {
-    leader->transfer.reset();
-  }
-  if (++leader->heartbeat_elapsed >= options.heartbeat_ticks ||
-      buggify(Buggify::kRaftEarlyHeartbeat)) {
-    leader->heartbeat_elapsed = 0;
-    send_heartbeats();
-  }
-}
-
-bool Core::State::heard_a_majority() {
-  Leader* const leader = leading();
-  const VoteResult heard = vote_result(membership(), [&](const ReplicaId& replica) {
-    if (replica == self) return std::optional<bool>(true);
-    const auto found = leader->progress.find(replica);
-    return std::optional<bool>(found != leader->progress.end() && found->second.recently_active());
-  });
-  for (auto& [replica, progress] : leader->progress) progress.take_recently_active();
-  return heard == VoteResult::kWon;
 }
 
 void Core::State::become_follower(Term term, std::optional<ReplicaId> leader) {
@@ -102,8 +75,6 @@ void Core::State::become_follower(Term term, std::optional<ReplicaId> leader) {
   if (led) send_snapshot.clear();
   if (!changed) return;
   if (led || leader.has_value()) reset_election_timer();
-  uncommitted.clear();
-  uncommitted_bytes = 0;
   fail_reads();
   note_role_change();
 }
@@ -172,12 +143,10 @@ void Core::State::on_vote_reply(const ReplicaId& from, const RequestVoteReply& r
 }
 
 void Core::State::become_leader() {
-  role = Leader{.start = log.last().index.next(), .progress = {}, .transfer = std::nullopt};
+  Leader& leader = role.emplace<Leader>(log.last().index.next());
   election_elapsed = 0;
-  uncommitted.clear();
-  uncommitted_bytes = 0;
   note_role_change();
-  refresh_progress();
+  leader.track_members(context(), last_session);
   // The no-op lets entries of earlier terms commit (thesis 3.6.2). It is appended before the first
   // follower is probed, so it also announces the leader. A heartbeat in addition would do harm:
   // each reply to it would repeat a probe that is still in flight.
@@ -242,28 +211,8 @@ Result<void> Core::State::transfer_leadership(ReplicaId to) {
   if (!membership().is_voter(to)) {
     return fail(Errc::kInvalidArgument, "leadership can only go to a voter of the group");
   }
-  if (to == self) return {};
-  if (leader->transfer && leader->transfer->to == to) return {};
-  leader->transfer = Leader::Transfer{.to = to};
-  advance_transfer();
+  if (to != self) leader->transfer_to(context(), to);
   return {};
-}
-
-// Once the successor has every entry, it is told to campaign.
-void Core::State::advance_transfer() {
-  Leader* const leader = leading();
-  if (leader == nullptr || !leader->transfer || leader->transfer->told) return;
-  const auto found = leader->progress.find(leader->transfer->to);
-  if (found == leader->progress.end()) {
-    leader->transfer.reset();
-    return;
-  }
-  if (found->second.match() != log.last().index) {
-    sends_due = true;
-    return;
-  }
-  leader->transfer->told = true;
-  send(found->first, TimeoutNow{.term = hard_state.term});
 }
 
 }  // namespace lignum::raft

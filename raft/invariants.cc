@@ -8,6 +8,7 @@
 #include "raft/core.h"
 #include "raft/core_state.h"
 #include "raft/hard_state.h"
+#include "raft/leader.h"
 #include "raft/membership.h"
 #include "raft/output.h"
 
@@ -15,26 +16,14 @@ namespace lignum::raft {
 
 namespace {
 
-// True if the uncommitted entries respect the limit. A single entry may exceed it, and it does not
-// apply to configurations, of which at most one is uncommitted.
-bool uncommitted_within_bound(const Core::State& state) {
-  const std::size_t max = state.options.uncommitted_bytes_max;
-  const auto& entries = state.uncommitted;
-  if (state.uncommitted_bytes <= max || entries.size() <= 1) return true;
-  const Index configuration = state.configs.latest().index;
-  if (configuration < entries.front().index) return false;
-  const std::size_t its_bytes = entries.at(configuration - entries.front().index).bytes;
-  return entries.size() == 2 || state.uncommitted_bytes - its_bytes <= max;
-}
-
 void check_leader(const Core::State& state, const Leader& leader) {
   const LogId last = state.log.last();
-  CHECK(leader.start <= last.index);
+  CHECK(leader.start() <= last.index);
   CHECK(last.term == state.hard_state.term);
   CHECK(state.hard_state.vote == state.self);
   CHECK(!state.damaged);
   CHECK(!state.left_behind());
-  CHECK(uncommitted_within_bound(state));
+  CHECK(leader.within_bound(state.options, state.configs.latest().index));
 }
 
 void check_state(const Core::State& state) {
@@ -57,7 +46,6 @@ void check_state(const Core::State& state) {
     check_leader(state, *leader);
     return;
   }
-  CHECK(state.uncommitted_bytes == 0);
   CHECK(state.known_leader() != state.self);
   if (state.role_name() == Role::kCandidate) CHECK(state.hard_state.vote == state.self);
 }
@@ -72,7 +60,7 @@ Observation observe(const Core& core) {
       .last = state.log.last(),
       .truncation = state.log.truncation(),
       .commit = state.commit,
-      .leadership_start = leader == nullptr ? std::nullopt : std::optional<Index>(leader->start)};
+      .leadership_start = leader == nullptr ? std::nullopt : std::optional<Index>(leader->start())};
 }
 
 void check_invariants(const Observation& before, const Core& core) {
@@ -89,13 +77,13 @@ void check_invariants(const Observation& before, const Core& core) {
   const Leader* const leader = state.leading();
   if (leader == nullptr) return;
   if (!before.leadership_start) {
-    CHECK(state.log.term_at(leader->start) == now.term);
+    CHECK(state.log.term_at(leader->start()) == now.term);
     return;
   }
   // A leader only appends to its log, and its leadership lasts for one term.
   CHECK(now.term == before.hard_state.term);
   CHECK(state.log.truncation() == before.truncation);
-  CHECK(leader->start == before.leadership_start);
+  CHECK(leader->start() == before.leadership_start);
   CHECK(state.log.last() >= before.last);
 }
 
@@ -104,7 +92,7 @@ void check_followers(const Core& core) {
   const Leader* const leader = state.leading();
   if (leader == nullptr) return;
   const Index end = state.log.last().index.next();
-  for (const auto& [replica, progress] : leader->progress) {
+  for (const auto& [replica, progress] : leader->followers()) {
     CHECK(progress.match() < progress.next());
     CHECK(progress.next() <= end);
     CHECK(progress.inflights().within_limits());

@@ -1,0 +1,135 @@
+// How a leader's entries are committed, and how reads are confirmed without an entry (Raft thesis
+// 3.6, 6.4). Part of Core; see core_state.h.
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/core_state.h"
+#include "raft/entry.h"
+#include "raft/leader.h"
+#include "raft/messages.h"
+#include "raft/read_tracker.h"
+
+namespace lignum::raft {
+
+Result<LogId> Core::State::propose(Entry entry) {
+  const Leader* const leader = leading();
+  if (leader == nullptr) return fail(Errc::kNotLeader, "this replica does not lead its group");
+  if (leader->transferring()) return fail(Errc::kNotLeader, "the leader is handing its group over");
+  if (!leader->has_room(options, entry)) {
+    return fail(Errc::kOverloaded, "too many bytes of this group wait to be committed; retry");
+  }
+  return accept(std::move(entry));
+}
+
+LogId Core::State::accept(Entry entry) {
+  Leader* const leader = leading();
+  CHECK(leader != nullptr);
+  entry.header.group = group;
+  entry.header.index = log.last().index.next();
+  entry.header.term = hard_state.term;
+  const LogId id = entry.header.id();
+  log.append(id);
+  leader->on_appended(entry);
+  writes.append(std::move(entry));
+  return id;
+}
+
+void Core::State::on_append_reply(const ReplicaId& from, const AppendReply& reply) {
+  if (leading() == nullptr) return;
+  const Leader::Reply outcome = leading()->on_append_reply(context(), from, reply);
+  if (outcome == Leader::Reply::kOfNoUse) return;
+  const bool news = outcome == Leader::Reply::kHoldsMore;
+  if (news) advance_commit();
+  // It may have committed its own removal.
+  Leader* const leader = leading();
+  if (leader == nullptr) return;
+  leader->advance_transfer(context());
+  if (news) leader->let_members_go(context());
+}
+
+void Core::State::on_heartbeat_reply(const ReplicaId& from, const HeartbeatReply& reply) {
+  Leader* const leader = leading();
+  if (leader == nullptr || !leader->on_heartbeat_reply(context(), from, reply)) return;
+  reads.answered(from, reply.read_sequence);
+  release_reads();
+}
+
+// Only an entry of the current term is committed by counting replicas. All earlier entries are
+// committed with it (thesis 3.6.2).
+void Core::State::advance_commit() {
+  Leader* const leader = leading();
+  if (leader == nullptr) return;
+  const Index held = leader->held_by_majority(context());
+  const bool own = log.term_at(held) == hard_state.term || mutant(Mutant::kCommitOldTerm);
+  if (held <= commit || !own) return;
+  commit = held;
+  commit_moved = true;
+  leader->on_committed(commit);
+  begin_read_round();
+  on_membership_committed();
+}
+
+// ---------------------------------------------------------------- linearizable reads
+
+Result<std::uint64_t> Core::State::read_index() {
+  if (reads.size() >= options.reads_max) {
+    return fail(Errc::kOverloaded, "too many reads wait for their confirmation; retry");
+  }
+  const auto leader = known_leader();
+  if (damaged || !leader) return fail(Errc::kNotLeader, "the group has no leader yet");
+  const std::uint64_t id = reads.mint_id();
+  if (*leader == self) {
+    // Reads that arrive before the output is taken share one round.
+    reads.gather({.id = id, .from = std::nullopt});
+    leading()->look_for_sends();
+  } else {
+    reads.ask(id);
+    send(*leader, ReadRequest{.term = hard_state.term, .id = id});
+  }
+  return id;
+}
+
+void Core::State::on_read_request(const ReplicaId& from, const ReadRequest& request) {
+  Leader* const leader = leading();
+  if (leader == nullptr || reads.size() >= options.reads_max) return;
+  reads.gather({.id = request.id, .from = from});
+  leader->look_for_sends();
+}
+
+void Core::State::on_read_reply(const ReplicaId& from, const ReadReply& reply) {
+  if (known_leader() != from || !reads.close(reply.id)) return;
+  reads_ready.push_back({.id = reply.id, .index = reply.index});
+}
+
+// Begins one round for all collected reads. A leader that has not committed an entry of its own
+// term does not know the newest commit index, so the reads wait until it has.
+void Core::State::begin_read_round() {
+  const Leader* const leader = leading();
+  if (leader == nullptr || !reads.gathering()) return;
+  if (commit < leader->start() && !mutant(Mutant::kReadBeforeOwnCommit)) return;
+  reads.begin_round(commit);
+  leader->send_heartbeats(context());
+  release_reads();
+}
+
+void Core::State::release_reads() {
+  for (const ReadTracker::Confirmed& confirmed : reads.take_confirmed(membership(), self)) {
+    if (confirmed.read.from) {
+      send(*confirmed.read.from,
+           ReadReply{.term = hard_state.term, .id = confirmed.read.id, .index = confirmed.index});
+    } else {
+      reads_ready.push_back({.id = confirmed.read.id, .index = confirmed.index});
+    }
+  }
+}
+
+void Core::State::fail_reads() { reads.fail_all(reads_ready); }
+
+}  // namespace lignum::raft
