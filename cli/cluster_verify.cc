@@ -27,9 +27,9 @@
 #include "net/cluster/cluster_view.h"
 #include "net/reading/pause.h"
 #include "net/text/quantity_text.h"
-#include "net/text/utf8.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::cli {
 

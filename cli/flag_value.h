@@ -32,9 +32,7 @@ template <class T>
     std::string_view flag, const std::optional<std::string>& text) {
   if (!text) return std::optional<std::uint64_t>();
   if (*text == "unlimited") return std::optional<std::uint64_t>(0);
-  std::string_view size = *text;
-  if (size.ends_with("/s")) size.remove_suffix(2);
-  TRY_ASSIGN(bytes, flag_value(flag, parse_size_limit(size)));
+  TRY_ASSIGN(bytes, flag_value(flag, parse_rate(*text)));
   if (bytes > 0) return std::optional<std::uint64_t>(bytes);
   return fail(Errc::kInvalidArgument,
               std::string(flag) + ": 0 would allow nothing; 'unlimited' removes the limit");

@@ -25,11 +25,11 @@
 #include "net/query/condition.h"
 #include "net/records/text_line.h"
 #include "net/text/quantity_text.h"
-#include "net/text/utf8.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::cli {
 

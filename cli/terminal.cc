@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "cli/exit_code.h"
-#include "net/text/utf8.h"
 #include "raft/base/error.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::cli {
 

@@ -141,7 +141,6 @@ lignum_library(lignum_text
   SOURCES
     text/nearest_word.cc
     text/quantity_text.cc
-    text/utf8.cc
   PUBLIC lignum_vocabulary
   PRIVATE lignum_records fmt::fmt)
 

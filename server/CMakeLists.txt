@@ -47,20 +47,16 @@ lignum_library(lignum_group
     repair/log_scrubber.cc
     repair/repair_answers.cc
     repair/repair_image_fetch.cc
-    repair/repair_images.cc
     repair/survivor_facts.cc
     replica/catch_up.cc
     replica/clocks.cc
     replica/disk_watch.cc
+    replica/leadership.cc
+    replica/log_room.cc
     replica/log_writer.cc
     replica/replica.cc
-    replica/replica_apply.cc
     replica/replica_boot.cc
-    replica/replica_clock.cc
-    replica/replica_hand_over.cc
-    replica/replica_members.cc
-    replica/replica_snapshots.cc
-    replica/replica_trouble.cc
+    replica/replica_life.cc
     replica/upkeep.cc
     snapshot/checkpoints.cc
     base/state_machine.cc
@@ -159,24 +155,19 @@ set_source_files_properties(http/page.cc PROPERTIES
 
 lignum_library(lignum_options
   SOURCES
-    options.cc
-    plain_text.cc
-    setting_sources.cc
-    setting_values.cc
-  PUBLIC lignum_vocabulary fmt::fmt
-  PRIVATE lignum_backup_edges tomlplusplus::tomlplusplus)
+    settings/options.cc
+  PUBLIC lignum_text fmt::fmt
+  PRIVATE lignum_backup_edges lignum_formats)
 
 lignum_library(lignum_edges
   SOURCES
     process/access_log.cc
-    command_line.cc
-    config_file.cc
+    settings/command_line.cc
     process/lane_ports.cc
-    logging.cc
-    stderr_sink.cc
+    process/logging.cc
     process/work_pool.cc
-  PUBLIC lignum_options Boost::headers Threads::Threads spdlog::spdlog
-  PRIVATE CLI11::CLI11)
+  PUBLIC lignum_options Boost::headers Threads::Threads
+  PRIVATE lignum_client CLI11::CLI11 tomlplusplus::tomlplusplus)
 
 # The data directory of a new cluster from a backup.
 lignum_library(lignum_restore

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "raft/base/error.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 

@@ -21,14 +21,13 @@
 #include "raft/base/error.h"
 #include "server/app.h"
 #include "server/backup/restore_command.h"
-#include "server/command_line.h"
-#include "server/config_file.h"
-#include "server/options.h"
 #include "server/process/lane_ports.h"
+#include "server/process/logging.h"
 #include "server/process/supervisor.h"
 #include "server/recover_command.h"
+#include "server/settings/command_line.h"
+#include "server/settings/options.h"
 #include "server/start_steps.h"
-#include "server/stderr_sink.h"
 
 namespace {
 

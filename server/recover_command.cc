@@ -15,9 +15,9 @@
 #include "raft/base/types.h"
 #include "raft/recovery.h"
 #include "server/base/ports.h"
-#include "server/command_line.h"
 #include "server/group/offline_node.h"
 #include "server/repair/survivor_facts.h"
+#include "server/settings/command_line.h"
 #include "server/start_steps.h"
 #include "storage/node/identity_file.h"
 

@@ -14,7 +14,7 @@
 
 #include "raft/base/error.h"
 #include "server/base/ports.h"
-#include "server/command_line.h"
+#include "server/settings/command_line.h"
 
 namespace lignum::server {
 

@@ -12,9 +12,10 @@ lignum_library(lignum_formats
     format/record_batch_builder.cc
     format/record_batch_reader.cc
     format/record_codec.cc
+    format/utf8.cc
   PUBLIC lignum_vocabulary
   PRIVATE PkgConfig::ISAL PkgConfig::XXHASH PkgConfig::ZSTD PkgConfig::LZ4 PkgConfig::SNAPPY
-          ZLIB::ZLIB)
+          ZLIB::ZLIB fmt::fmt)
 
 # The file system, and the small self-checking files of a node.
 lignum_library(lignum_files
@@ -36,20 +37,17 @@ lignum_library(lignum_log
   SOURCES
     log/kept_entries.cc
     log/log_cleaner.cc
-    log/log_flush.cc
     log/log_reads.cc
     log/log_recovery.cc
     log/log_repair.cc
-    log/log_restore.cc
+    log/log_replacement.cc
     log/log_stage.cc
     log/log_survey.cc
-    log/log_truncation.cc
     log/segment.cc
     log/segment_preparation.cc
     log/segment_writer.cc
     log/segmented_log.cc
-    log/tail_cache.cc
-    log/tail_scan.cc
+    log/segment_frames.cc
   APART
     log/segment_index.cc
     log/manifest.cc

@@ -24,8 +24,8 @@
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"
 #include "net/records/container_line.h"
-#include "net/text/utf8.h"
 #include "raft/base/check.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::cli {
 

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <utility>
 
-#include "net/text/utf8.h"
 #include "raft/base/error.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::intake {
 

@@ -15,11 +15,11 @@
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"
 #include "net/records/container_line.h"
-#include "net/text/utf8.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::intake {
 

@@ -19,11 +19,11 @@
 
 #include "net/client/client.h"
 #include "net/text/quantity_text.h"
-#include "net/text/utf8.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::intake {
 

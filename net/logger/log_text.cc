@@ -14,31 +14,11 @@
 #include "net/logger/packed_record.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::net {
 
 namespace {
-
-unsigned byte_at(std::string_view text, std::size_t at) {
-  return at < text.size() ? static_cast<unsigned char>(text[at]) : 0U;
-}
-
-// The length of the UTF-8 character that `text` begins with; 0 if it begins with other bytes (RFC
-// 3629).
-std::size_t character_bytes(std::string_view text) {
-  const unsigned first = byte_at(text, 0);
-  if (first < 0x80U) return 1;
-  const std::size_t bytes = first >= 0xF0U ? 4 : first >= 0xE0U ? 3 : 2;
-  if (first < 0xC2U || first > 0xF4U) return 0;
-  for (std::size_t i = 1; i < bytes; ++i) {
-    if ((byte_at(text, i) & 0xC0U) != 0x80U) return 0;
-  }
-  // Longer than needed, half of a surrogate pair, or above U+10FFFF.
-  const unsigned second = byte_at(text, 1);
-  const bool wrong = (first == 0xE0U && second < 0xA0U) || (first == 0xEDU && second > 0x9FU) ||
-                     (first == 0xF0U && second < 0x90U) || (first == 0xF4U && second > 0x8FU);
-  return wrong ? 0 : bytes;
-}
 
 bool is_control(char character) {
   return static_cast<unsigned char>(character) < ' ' || character == '\x7F';
@@ -58,24 +38,6 @@ void escape_control(char character, std::string& out) {
     default:
       fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<unsigned char>(character));
   }
-}
-
-// A JSON string. Bytes that are not UTF-8 become U+FFFD.
-void quote(std::string_view text, std::string& out) {
-  out += '"';
-  while (!text.empty()) {
-    const std::size_t bytes = character_bytes(text);
-    if (bytes == 0) {
-      out += "\\ufffd";
-    } else if (is_control(text.front())) {
-      escape_control(text.front(), out);
-    } else {
-      if (text.front() == '"' || text.front() == '\\') out += '\\';
-      out += text.substr(0, bytes);
-    }
-    text.remove_prefix(std::max<std::size_t>(bytes, 1));
-  }
-  out += '"';
 }
 
 std::tm calendar(std::time_t seconds, LogFormat format) {
@@ -133,7 +95,7 @@ void add_member(const UnpackedRecord& record, std::size_t index, std::string& ou
   if (std::any_of(record.fields.begin(), own, same)) return;
   const bool repeated = std::any_of(own + 1, record.fields.end(), same);
   out += ',';
-  quote(free_name(name), out);
+  add_quoted(free_name(name), out);
   out += repeated ? ":[" : ":";
   for (std::size_t i = index; i < record.fields.size(); ++i) {
     if (!same(record.fields[i])) continue;
@@ -141,7 +103,7 @@ void add_member(const UnpackedRecord& record, std::size_t index, std::string& ou
     if (record.bare[i]) {
       out += record.fields[i].value;
     } else {
-      quote(record.fields[i].value, out);
+      add_quoted(record.fields[i].value, out);
     }
     if (!repeated) break;
   }
@@ -152,12 +114,29 @@ void print_json(const UnpackedRecord& record, std::string& out) {
   out += R"({"time":")";
   add_time(record.time, LogFormat::kJson, out);
   fmt::format_to(std::back_inserter(out), R"(","level":"{}","msg":)", level_name(record.level));
-  quote(record.text, out);
+  add_quoted(record.text, out);
   for (std::size_t i = 0; i < record.fields.size(); ++i) add_member(record, i, out);
   out += '}';
 }
 
 }  // namespace
+
+void add_quoted(std::string_view text, std::string& out) {
+  out += '"';
+  while (!text.empty()) {
+    const std::size_t bytes = character_bytes(text);
+    if (bytes == 0) {
+      out += "\\ufffd";
+    } else if (is_control(text.front())) {
+      escape_control(text.front(), out);
+    } else {
+      if (text.front() == '"' || text.front() == '\\') out += '\\';
+      out += text.substr(0, bytes);
+    }
+    text.remove_prefix(std::max<std::size_t>(bytes, 1));
+  }
+  out += '"';
+}
 
 void add_logfmt_pair(std::string_view name, std::string_view value, std::string& out) {
   const auto ends_word = [](char character) {
@@ -180,7 +159,7 @@ void add_logfmt_pair(std::string_view name, std::string_view value, std::string&
   if (is_word) {
     out += value;
   } else {
-    quote(value, out);
+    add_quoted(value, out);
   }
 }
 

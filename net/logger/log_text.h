@@ -12,6 +12,9 @@ namespace lignum::net {
 // Control characters are shown as \u001b.
 void print(const UnpackedRecord& record, LogFormat format, std::string& out);
 
+// Appends a JSON string. Bytes that are not UTF-8 become U+FFFD.
+void add_quoted(std::string_view text, std::string& out);
+
 // Appends " name=value" as the parsers of logfmt read it. Values are quoted if necessary, with the
 // escapes of JSON; what is not UTF-8 becomes U+FFFD. A name takes no quotes: characters that would
 // end it become '_'.

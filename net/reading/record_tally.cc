@@ -15,10 +15,10 @@
 #include "net/client/client.h"
 #include "net/query/matching.h"
 #include "net/text/quantity_text.h"
-#include "net/text/utf8.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/format/utf8.h"
 
 namespace lignum {
 

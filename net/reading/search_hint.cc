@@ -21,7 +21,7 @@
 #include "net/records/member_roles.h"
 #include "net/text/nearest_word.h"
 #include "net/text/quantity_text.h"
-#include "net/text/utf8.h"
+#include "storage/format/utf8.h"
 
 namespace lignum {
 

@@ -12,6 +12,8 @@
 #include <cstdint>
 #include <cstdlib>
 #include <ctime>
+#include <expected>
+#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -30,13 +32,18 @@ constexpr std::int64_t kUsPerSecond = 1'000'000;
 // Seconds since 1970: years have four digits.
 constexpr double kYear10000 = 253'402'300'800;
 
+// Holds every whole number of 64 bits exactly.
+using Exact = long double;
+// Formats and protocol keep numbers with a sign.
+constexpr std::int64_t kNumberMax = std::numeric_limits<std::int64_t>::max();
+
 struct Number {
-  double value = 0;
+  Exact value = 0;
   std::string_view rest;
 };
 
 std::optional<Number> leading_number(std::string_view text) {
-  double value = 0;
+  Exact value = 0;
   const auto [end, error] =
       std::from_chars(text.data(), text.data() + text.size(), value, std::chars_format::fixed);
   if (error != std::errc{} || value < 0 || !std::isfinite(value)) return std::nullopt;
@@ -46,17 +53,27 @@ std::optional<Number> leading_number(std::string_view text) {
 template <std::size_t kCount>
 using Units = std::array<std::pair<std::string_view, double>, kCount>;
 
-constexpr Units<11> kSizeUnits = {{{"", 1},
+// The binary ones first, from the largest down.
+constexpr Units<15> kSizeUnits = {{{"EiB", 0x1p60},
+                                   {"PiB", 0x1p50},
+                                   {"TiB", 0x1p40},
+                                   {"GiB", 0x1p30},
+                                   {"MiB", 0x1p20},
+                                   {"KiB", 0x1p10},
                                    {"B", 1},
-                                   {"KiB", 1024.0},
-                                   {"MiB", 1048576.0},
-                                   {"GiB", 1073741824.0},
-                                   {"TiB", 1099511627776.0},
+                                   {"", 1},
                                    {"kB", 1e3},
                                    {"KB", 1e3},
                                    {"MB", 1e6},
                                    {"GB", 1e9},
-                                   {"TB", 1e12}}};
+                                   {"TB", 1e12},
+                                   {"PB", 1e15},
+                                   {"EB", 1e18}}};
+
+// In milliseconds, from the largest down.
+constexpr Units<5> kPeriodUnits = {
+    {{"d", 86400e3}, {"h", 3600e3}, {"m", 60e3}, {"s", 1e3}, {"ms", 1}}};
+
 constexpr double kDay = 86400e6;
 constexpr Units<27> kTimeUnits = {{{"ns", 1e-3},          {"us", 1},
                                    {"ms", 1e3},           {"s", 1e6},
@@ -79,10 +96,10 @@ std::string_view without_space(std::string_view text) {
 
 enum class Spaces : std::uint8_t { kRefused, kAllowed };
 
-// The microseconds of "2h30m" or, with spaces, "2 hours 30 minutes".
-std::optional<double> sum_of_units(std::string_view text, Spaces spaces) {
+// The length of "2h30m" or, with spaces, "2 hours 30 minutes", in units of `unit_us` microseconds.
+std::optional<Exact> sum_of_units(std::string_view text, Spaces spaces, Exact unit_us = 1) {
   if (text.empty()) return std::nullopt;
-  double total = 0;
+  Exact total = 0;
   while (!text.empty()) {
     const auto number = leading_number(text);
     if (!number) return std::nullopt;
@@ -91,11 +108,24 @@ std::optional<double> sum_of_units(std::string_view text, Spaces spaces) {
     const auto* const unit =
         std::ranges::find(kTimeUnits, word, [](const auto& known) { return known.first; });
     if (unit == kTimeUnits.end()) return std::nullopt;
-    total += number->value * unit->second;
+    total += number->value * (unit->second / unit_us);
     text.remove_prefix(word.size());
     if (spaces == Spaces::kAllowed) text = without_space(text);
   }
-  return total > 9e18 ? std::nullopt : std::optional(total);
+  return total;
+}
+
+std::unexpected<Error> not_a_duration(std::string_view text) {
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not a duration; write it like 300ms, 5m, 2h30m or 7d", text));
+}
+
+template <std::size_t kCount>
+std::string in_largest_unit(std::uint64_t value, const Units<kCount>& units) {
+  const auto* const unit = std::ranges::find_if(units, [value](const auto& each) {
+    return each.second == 1 || (value != 0 && value % static_cast<std::uint64_t>(each.second) == 0);
+  });
+  return fmt::format("{}{}", value / static_cast<std::uint64_t>(unit->second), unit->first);
 }
 
 // "5m", "-5m", "5 min ago", "1 hour 30 minutes ago".
@@ -107,7 +137,7 @@ std::optional<TimeUs> time_ago(std::string_view text, TimeUs now) {
     text.remove_prefix(1);
   }
   const auto ago = sum_of_units(text, Spaces::kAllowed);
-  if (!ago) return std::nullopt;
+  if (!ago || *ago > 9e18) return std::nullopt;
   // Longer ago than there are times is from the beginning.
   return std::max<TimeUs>(0, now - std::llround(*ago));
 }
@@ -180,10 +210,12 @@ std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now) {
 Result<std::uint64_t> parse_size(std::string_view text) {
   if (const auto number = leading_number(text)) {
     for (const auto& [unit, factor] : kSizeUnits) {
-      if (number->rest != unit) continue;
-      const double bytes = number->value * factor;
-      if (bytes > 9e18) break;
-      return static_cast<std::uint64_t>(bytes);
+      if (without_space(number->rest) != unit) continue;
+      const Exact bytes = number->value * factor;
+      if (bytes <= kNumberMax) return static_cast<std::uint64_t>(bytes);
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("'{}' is too large: at most {} bytes, one less than 8EiB", text, kNumberMax));
     }
   }
   return fail(Errc::kInvalidArgument,
@@ -199,13 +231,25 @@ Result<std::uint64_t> parse_size_limit(std::string_view text) {
               fmt::format("'{0}' has no unit; write {0}GiB, or {0}B for bytes", text));
 }
 
+Result<std::uint64_t> parse_rate(std::string_view text) {
+  if (text.ends_with("/s")) text.remove_suffix(2);
+  return parse_size_limit(text);
+}
+
 Result<std::chrono::microseconds> parse_duration(std::string_view text) {
   const auto total = sum_of_units(text, Spaces::kRefused);
-  if (!total) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not a duration; write it like 300ms, 5m, 2h30m or 7d", text));
-  }
+  if (!total || *total > 9e18) return not_a_duration(text);
   return std::chrono::microseconds(std::llround(*total));
+}
+
+Result<std::chrono::milliseconds> parse_period(std::string_view text) {
+  const auto total = sum_of_units(text, Spaces::kAllowed, 1000);
+  if (!total) return not_a_duration(text);
+  if (*total > kNumberMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is too large: at most {}d", text, kNumberMax / 86'400'000));
+  }
+  return std::chrono::milliseconds(*total > 0 ? std::max(1LL, std::llround(*total)) : 0);
 }
 
 Result<std::chrono::milliseconds> parse_wait(std::string_view text) {
@@ -289,6 +333,12 @@ std::string grouped(std::uint64_t number) {
   return text;
 }
 
+std::string exact_size(std::uint64_t bytes) { return in_largest_unit(bytes, kSizeUnits); }
+
+std::string exact_period(std::chrono::milliseconds period) {
+  return in_largest_unit(static_cast<std::uint64_t>(period.count()), kPeriodUnits);
+}
+
 std::string human_bytes(std::uint64_t bytes) {
   if (bytes < 1024) return fmt::format("{} B", bytes);
   auto value = static_cast<double>(bytes);
@@ -307,9 +357,8 @@ std::string human_duration(std::chrono::milliseconds duration) {
   if (left == 0) return "0s";
   std::string text;
   int parts = 0;
-  constexpr std::array<std::pair<std::int64_t, std::string_view>, 5> kUnits = {
-      {{86'400'000, "d"}, {3'600'000, "h"}, {60'000, "m"}, {1000, "s"}, {1, "ms"}}};
-  for (const auto& [length, unit] : kUnits) {
+  for (const auto& [unit, factor] : kPeriodUnits) {
+    const auto length = static_cast<std::int64_t>(factor);
     const std::int64_t count = left / length;
     if (count == 0 || parts == 2) continue;
     text += fmt::format("{}{}", count, unit);

@@ -12,13 +12,20 @@
 
 namespace lignum {
 
-// "4096", "64KiB", "1MiB", "2GiB" (binary) or "1kB", "5MB" (decimal).
+// "4096", "64KiB", "1MiB", "2GiB" (binary) or "1kB", "5MB" (decimal). Below 2^63.
 [[nodiscard]] Result<std::uint64_t> parse_size(std::string_view text);
 // The same for how much to keep. A number below 1 MiB needs a unit: "50" is mostly meant as 50GiB,
 // and a limit of 50 bytes deletes nearly everything.
 [[nodiscard]] Result<std::uint64_t> parse_size_limit(std::string_view text);
+// Bytes in a second, as "10MiB/s" or "10MiB".
+[[nodiscard]] Result<std::uint64_t> parse_rate(std::string_view text);
+
 // Like in Go: "300ms", "1.5s", "5m", "2h30m", "7d", "2w". A number without a unit is refused.
 [[nodiscard]] Result<std::chrono::microseconds> parse_duration(std::string_view text);
+
+// The same for how long to keep something: in whole milliseconds, up to 2^63 - 1. Spaces
+// are allowed.
+[[nodiscard]] Result<std::chrono::milliseconds> parse_period(std::string_view text);
 
 // A duration to wait. kInvalidArgument for 0 and above 36500d.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_wait(std::string_view text);
@@ -49,6 +56,10 @@ enum class Zone : std::uint8_t { kLocal, kUtc };
 [[nodiscard]] std::string short_time(TimeUs time, Zone zone);
 // 1234567 as "1,234,567".
 [[nodiscard]] std::string grouped(std::uint64_t number);
+// In the largest unit that loses nothing, so that the text can be parsed again: "1536MiB", "36h".
+[[nodiscard]] std::string exact_size(std::uint64_t bytes);
+[[nodiscard]] std::string exact_period(std::chrono::milliseconds period);
+
 // "1.5 GiB".
 [[nodiscard]] std::string human_bytes(std::uint64_t bytes);
 // "7d", "2h30m", "350ms".

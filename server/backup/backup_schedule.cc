@@ -31,9 +31,9 @@
 #include "raft/base/types.h"
 #include "server/base/ports.h"
 #include "server/http/user_client.h"
-#include "server/logging.h"
-#include "server/options.h"
+#include "server/process/logging.h"
 #include "server/service/dispatch.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 

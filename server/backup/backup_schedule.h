@@ -5,9 +5,9 @@
 #include <thread>
 
 #include "net/proto/cluster.pb.h"
-#include "server/logging.h"
-#include "server/options.h"
+#include "server/process/logging.h"
 #include "server/service/dispatch.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 

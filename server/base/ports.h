@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "net/peer/peer_message.h"
@@ -33,6 +34,22 @@ enum class Pool : std::uint8_t {
 };
 
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };
+
+// Tells tasks and callbacks whether the object that made them still exists. Declare it as the last
+// member, and capture `alive = lifetime_.flag()`. The flag is read and cleared on the object's
+// lane.
+class Lifetime {
+ public:
+  Lifetime() = default;
+  ~Lifetime() { *alive_ = false; }
+  Lifetime(const Lifetime&) = delete;
+  Lifetime& operator=(const Lifetime&) = delete;
+
+  [[nodiscard]] std::shared_ptr<const bool> flag() const { return alive_; }
+
+ private:
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
 
 // The interface between a replica and everything outside its lane: clocks, threads, a timer, other
 // nodes, the operator.

@@ -76,10 +76,7 @@ GroupReader::GroupReader(Replica& replica, Ports& ports, const StateMachine& mac
     : replica_(replica),
       ports_(ports),
       machine_(machine),
-      shards_(dynamic_cast<const ShardState*>(&machine)),
-      alive_(std::make_shared<bool>(true)) {}
-
-GroupReader::~GroupReader() { *alive_ = false; }
+      shards_(dynamic_cast<const ShardState*>(&machine)) {}
 
 void GroupReader::closed_time(std::int64_t deadline_monotonic_us, Reply<TimeUs> reply) {
   replica_.confirm_read(deadline_monotonic_us, [this, reply = std::move(reply)](
@@ -177,7 +174,7 @@ void GroupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> 
         *items = read();
         return {};
       },
-      [this, alive = alive_, request, items, to,
+      [this, alive = lifetime_.flag(), request, items, to,
        reply = std::move(reply)](const Result<void>& outcome) mutable {
         if (!outcome) return reply(refuse(outcome.error()));
         if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));

@@ -54,9 +54,6 @@ class GroupReader {
   static constexpr std::size_t kBatchesMax = 2048;
 
   GroupReader(Replica& replica, Ports& ports, const StateMachine& machine);
-  ~GroupReader();
-  GroupReader(const GroupReader&) = delete;
-  GroupReader& operator=(const GroupReader&) = delete;
 
   // The node's wall clock.
   [[nodiscard]] TimeUs now() const { return ports_.now().wall_us; }
@@ -84,7 +81,7 @@ class GroupReader {
   const StateMachine& machine_;
   // The same machine, if it has shards. Group 0 has none.
   const ShardState* const shards_;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 // Returns the value with which a pair of a state machine goes into a backup, or nothing if it does

@@ -120,7 +120,7 @@ std::optional<std::int64_t> MemberKeeper::on_timer(const Now& now) {
   if (next_tick_ <= now.monotonic_us) {
     next_tick_ = now.monotonic_us + kTickUs;
     // An old copy of the catalogue must not take away who has just joined.
-    catalogue_.when_current([this, alive = alive_] {
+    catalogue_.when_current([this, alive = lifetime_.flag()] {
       if (*alive) step();
     });
   }

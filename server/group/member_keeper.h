@@ -74,10 +74,7 @@ class MemberKeeper {
   };
 
   MemberKeeper(Replica& replica, Catalogue catalogue)
-      : replica_(replica), catalogue_(std::move(catalogue)), alive_(std::make_shared<bool>(true)) {}
-  ~MemberKeeper() { *alive_ = false; }
-  MemberKeeper(const MemberKeeper&) = delete;
-  MemberKeeper& operator=(const MemberKeeper&) = delete;
+      : replica_(replica), catalogue_(std::move(catalogue)) {}
 
   // The members are those that are wanted.
   [[nodiscard]] bool complete() const;
@@ -96,7 +93,7 @@ class MemberKeeper {
   Replica& replica_;
   const Catalogue catalogue_;
   std::int64_t next_tick_ = 0;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 // Returns the voter chosen by the group's number. `members` must have a voter.

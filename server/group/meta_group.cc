@@ -105,12 +105,9 @@ MetaGroup::MetaGroup(Parts parts, Ports& ports, Router& router)
       data_groups_(std::move(parts.data_groups)),
       defaults_(parts.defaults),
       new_token_(std::move(parts.new_token)),
-      catalogue_changed_(std::move(parts.catalogue_changed)),
-      alive_(std::make_shared<bool>(true)) {
+      catalogue_changed_(std::move(parts.catalogue_changed)) {
   publish();
 }
-
-MetaGroup::~MetaGroup() { *alive_ = false; }
 
 void MetaGroup::start(Task settled) {
   Group::start(std::move(settled));
@@ -296,7 +293,8 @@ void MetaGroup::ask_groups(const GroupShards& shards, const Ask& ask, Reply<Done
   };
   for (const auto& [group, settings] : shards) {
     // Back on this lane before the count is touched.
-    const auto back = [this, answered, alive = alive_](std::expected<Done, Refusal> outcome) {
+    const auto back = [this, answered,
+                       alive = lifetime_.flag()](std::expected<Done, Refusal> outcome) {
       ports_.post([answered, alive, outcome = std::move(outcome)]() mutable {
         if (*alive) answered(std::move(outcome));
       });

@@ -140,7 +140,6 @@ class MetaGroup final : public Group {
   };
   // `router` must outlive the group.
   MetaGroup(Parts parts, Ports& ports, Router& router);
-  ~MetaGroup() override;
 
   void stop(Task done) override;
 
@@ -268,7 +267,7 @@ class MetaGroup final : public Group {
   std::uint32_t producers_left_ = 0;
   bool allocating_ = false;
   std::deque<Reply<ProducerId>> producers_waiting_;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

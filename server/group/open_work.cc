@@ -37,8 +37,8 @@ OpenWork Replica::open_work() const {
   const raft::CoreLoad load = core_.load();
   return {.entries_awaited = waiters_.size(),
           .reads_unconfirmed = reads_.size() + load.reads,
-          .incoming_bytes = incoming_bytes_,
-          .uncommitted_bytes = load.uncommitted_bytes + unstaged_bytes_,
+          .incoming_bytes = room_.incoming_bytes(),
+          .uncommitted_bytes = load.uncommitted_bytes + room_.unstaged_bytes(),
           .unanswered_bytes = load.inflight_bytes};
 }
 

@@ -74,12 +74,7 @@ TimeUs latest_close(const Replica& replica, const Now& now) {
 }
 
 ShardReader::ShardReader(Replica& replica, Ports& ports, BoundsOf bounds_of)
-    : replica_(replica),
-      ports_(ports),
-      bounds_of_(std::move(bounds_of)),
-      alive_(std::make_shared<bool>(true)) {}
-
-ShardReader::~ShardReader() { *alive_ = false; }
+    : replica_(replica), ports_(ports), bounds_of_(std::move(bounds_of)) {}
 
 void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   const auto bounds = bounds_of_(request.shard);
@@ -216,7 +211,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
         *fetched = run(*plan, request, below);
         return {};
       },
-      [this, alive = alive_, request, bounds, fetched,
+      [this, alive = lifetime_.flag(), request, bounds, fetched,
        reply = std::move(reply)](const Result<void>& outcome) mutable {
         if (!outcome) {
           reply(refuse(outcome.error()));
@@ -342,7 +337,7 @@ void ShardReader::on_restored() {
 void ShardReader::schedule_wake() {
   if (wake_posted_) return;
   wake_posted_ = true;
-  ports_.post([this, alive = alive_] {
+  ports_.post([this, alive = lifetime_.flag()] {
     if (*alive) wake_ready();
   });
 }

@@ -51,9 +51,6 @@ class ShardReader {
   using BoundsOf = std::function<std::optional<ShardBounds>(ShardKey)>;
 
   ShardReader(Replica& replica, Ports& ports, BoundsOf bounds_of);
-  ~ShardReader();
-  ShardReader(const ShardReader&) = delete;
-  ShardReader& operator=(const ShardReader&) = delete;
 
   // The caller has confirmed a linearizable request. Errors:
   //   kOtherHistory      the record before `from` was not appended at `after`: the log was put back
@@ -139,7 +136,7 @@ class ShardReader {
   std::int64_t next_mark_at_ = 0;
   // The marks so far would last until this time at kMarksPerSecond.
   std::int64_t marks_until_ = 0;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -13,8 +13,8 @@
 #include <string>
 #include <string_view>
 
-#include "net/text/utf8.h"
 #include "raft/base/error.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server::http {
 

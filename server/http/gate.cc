@@ -25,9 +25,9 @@
 #include "server/access/caller.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
-#include "server/options.h"
 #include "server/router.h"
 #include "server/service/rights.h"
+#include "server/settings/options.h"
 
 namespace lignum::server::http {
 

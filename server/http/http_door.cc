@@ -48,7 +48,7 @@
 #include "server/http/request.h"
 #include "server/http/tls_relay.h"
 #include "server/http/workers.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 
 namespace lignum::server::http {
 

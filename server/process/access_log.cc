@@ -11,11 +11,12 @@
 #include <string_view>
 #include <utility>
 
+#include "net/logger/log_text.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"
 #include "server/base/ports.h"
-#include "server/logging.h"
+#include "server/process/logging.h"
 
 namespace lignum::server {
 
@@ -26,7 +27,10 @@ std::string value_of(std::string_view text) {
   const bool plain = !text.empty() && std::ranges::all_of(text, [](unsigned char c) {
     return c > 0x20 && c < 0x7F && c != '"' && c != '\\' && c != '=';
   });
-  return plain ? std::string(text) : "\"" + escape_quoted(text) + "\"";
+  if (plain) return std::string(text);
+  std::string quoted;
+  net::add_quoted(text, quoted);
+  return quoted;
 }
 
 }  // namespace

@@ -12,7 +12,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"
-#include "server/logging.h"
+#include "server/process/logging.h"
 
 namespace lignum::server {
 

@@ -15,7 +15,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 #include "storage/format/file.h"
 
 namespace lignum::server {

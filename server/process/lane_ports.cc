@@ -17,7 +17,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "server/base/ports.h"
-#include "server/logging.h"
+#include "server/process/logging.h"
 #include "server/process/work_pool.h"
 
 namespace lignum::server {

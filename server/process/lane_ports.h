@@ -11,8 +11,8 @@
 
 #include "net/peer/peer_message.h"
 #include "server/base/ports.h"
-#include "server/logging.h"
 #include "server/process/latencies.h"
+#include "server/process/logging.h"
 #include "server/process/work_pool.h"
 
 namespace lignum::server {

@@ -22,9 +22,10 @@
 #include <system_error>
 #include <utility>
 
+#include "net/text/quantity_text.h"
 #include "server/base/ports.h"
-#include "server/logging.h"
-#include "server/options.h"
+#include "server/process/logging.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 
@@ -212,7 +213,7 @@ Resources::Resources(const Options& options, Logging& logging)
     logging.write(Severity::kWarn,
                   fmt::format("limits.memory is {}, but the machine or the container has only {}: "
                               "the kernel may kill this process",
-                              print_size(*asked), print_size(limit)));
+                              exact_size(*asked), exact_size(limit)));
   }
 }
 

@@ -9,8 +9,8 @@
 #include <optional>
 #include <string>
 
-#include "server/logging.h"
-#include "server/options.h"
+#include "server/process/logging.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 

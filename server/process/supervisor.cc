@@ -27,10 +27,11 @@
 #include <thread>
 #include <utility>
 
+#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/group/group_host.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 #include "storage/format/data_layout.h"
 
 namespace lignum::server {
@@ -237,7 +238,7 @@ std::string ready_line(const Options& options, const BootReport& report, const R
       "started in {} ms, {} files may be open",
       facts.listening, facts.http.empty() ? "is off (see --http)" : "on " + facts.http,
       options.data, report.made ? " (new)" : "", report.groups, report.halted,
-      print_size(report.log_bytes), facts.start_time.count(), facts.files_max);
+      exact_size(report.log_bytes), facts.start_time.count(), facts.files_max);
 }
 
 std::string first_user_line(const Options& options, std::uint16_t port) {

@@ -14,7 +14,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/group/group_host.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 

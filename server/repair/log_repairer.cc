@@ -39,18 +39,15 @@ LogRepairer::LogRepairer(Parts parts)
                     run(std::move(work), std::move(then));
                   },
               .done = [this](const std::optional<storage::LogMark>& mark) { fetched(mark); },
-              .failed = [this](const Error& error) { fail_with(error); }}),
-      alive_(std::make_shared<bool>(true)) {
+              .failed = [this](const Error& error) { fail_with(error); }}) {
   std::erase(parts_.peers, parts_.self);
   // An answer to a question of an earlier life is none to one of this.
   number_ = static_cast<std::uint64_t>(parts_.ports.now().wall_us);
   first_number_ = number_ + 1;
 }
 
-LogRepairer::~LogRepairer() { *alive_ = false; }
-
 void LogRepairer::start(std::uint32_t after_ticks) {
-  parts_.ports.on_wake([this, alive = alive_] {
+  parts_.ports.on_wake([this, alive = lifetime_.flag()] {
     if (*alive) on_timer();
   });
   parts_.ports.wake_at(parts_.ports.now().monotonic_us + parts_.tick_us);
@@ -62,13 +59,14 @@ void LogRepairer::start(std::uint32_t after_ticks) {
 void LogRepairer::run(Work work, std::function<void(const Result<void>&)> then, Pool pool) {
   busy_ = true;
   ticks_left_.reset();
-  parts_.ports.run(pool, std::move(work),
-                   [this, alive = alive_, then = std::move(then)](const Result<void>& outcome) {
-                     if (!*alive) return;
-                     busy_ = false;
-                     if (stopped_) return parts_.ports.post(std::exchange(stopped_, nullptr));
-                     if (!over_) then(outcome);
-                   });
+  parts_.ports.run(
+      pool, std::move(work),
+      [this, alive = lifetime_.flag(), then = std::move(then)](const Result<void>& outcome) {
+        if (!*alive) return;
+        busy_ = false;
+        if (stopped_) return parts_.ports.post(std::exchange(stopped_, nullptr));
+        if (!over_) then(outcome);
+      });
 }
 
 void LogRepairer::outlast_preparation() {
@@ -331,7 +329,7 @@ void LogRepairer::on_request(const net::RepairRequest& request) {
         reply->items = std::move(items);
         return {};
       },
-      [this, alive = alive_, reply](const Result<void>& outcome) {
+      [this, alive = lifetime_.flag(), reply](const Result<void>& outcome) {
         if (!*alive) return;
         answering_ = false;
         if (!outcome) return;
@@ -385,7 +383,7 @@ std::string LogRepairer::describe_missing() const {
 
 void LogRepairer::finish() {
   over_ = true;
-  parts_.ports.post([this, alive = alive_] {
+  parts_.ports.post([this, alive = lifetime_.flag()] {
     if (*alive) parts_.whole(mended_);
   });
 }

@@ -98,9 +98,6 @@ class LogRepairer {
     std::function<void(bool mended)> whole;
   };
   explicit LogRepairer(Parts parts);
-  ~LogRepairer();
-  LogRepairer(const LogRepairer&) = delete;
-  LogRepairer& operator=(const LogRepairer&) = delete;
 
   // Starts the repair after this many ticks.
   void start(std::uint32_t after_ticks = 0);
@@ -191,7 +188,7 @@ class LogRepairer {
   std::optional<std::int64_t> told_at_;
   std::optional<std::int64_t> warned_at_;
   Task stopped_;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -15,10 +15,7 @@
 
 namespace lignum::server {
 
-LogScrubber::LogScrubber(Parts parts)
-    : parts_(std::move(parts)), alive_(std::make_shared<bool>(true)) {}
-
-LogScrubber::~LogScrubber() { *alive_ = false; }
+LogScrubber::LogScrubber(Parts parts) : parts_(std::move(parts)) {}
 
 void LogScrubber::tick(std::int64_t now) {
   if (busy_ || now < next_at_) return;
@@ -46,7 +43,7 @@ void LogScrubber::tick(std::int64_t now) {
         }
         return {};
       },
-      [this, alive = alive_, now, reached, to](const Result<void>& outcome) {
+      [this, alive = lifetime_.flag(), now, reached, to](const Result<void>& outcome) {
         if (!*alive) return;
         busy_ = false;
         next_at_ = now + parts_.pace.piece_every_us;

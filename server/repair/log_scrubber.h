@@ -41,9 +41,6 @@ class LogScrubber {
     std::function<void(const Error&)> damaged;
   };
   explicit LogScrubber(Parts parts);
-  ~LogScrubber();
-  LogScrubber(const LogScrubber&) = delete;
-  LogScrubber& operator=(const LogScrubber&) = delete;
 
   // Starts to read the next piece if that is due. `now` is the monotonic time in microseconds.
   void tick(std::int64_t now);
@@ -63,7 +60,7 @@ class LogScrubber {
   // Failed reads since the last successful one.
   std::uint32_t failed_ = 0;
   bool busy_ = false;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -4,26 +4,77 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/base/ports.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
+#include "storage/node/image_transfer.h"
+#include "storage/node/snapshot_image.h"
 
 namespace lignum::server {
 
+namespace {
+
 using Answer = net::RepairReply::Answer;
+using Source = std::shared_ptr<const storage::ImageSource>;
 
-RepairAnswers::RepairAnswers(Parts parts)
-    : parts_(std::move(parts)), alive_(std::make_shared<bool>(true)) {}
+struct ImagePiece {
+  Source source;
+  net::RepairImage reply;
+};
 
-RepairAnswers::~RepairAnswers() { *alive_ = false; }
+Result<Source> open_image(const RepairAnswers::Parts& parts, Index least) {
+  TRY_ASSIGN(names, storage::list_images(parts.images));
+  // Its name tells, before all of it is verified.
+  if (names.empty() || names.front() < storage::image_name(least)) return Source();
+  TRY_ASSIGN(source, storage::ImageSource::open_newest(
+                         parts.images, parts.incarnation, [] {},
+                         [](std::string_view, std::string_view) { return Result<void>(); }));
+  if (source && source->info().applied.index < least) source.reset();
+  return Source(std::move(source));
+}
+
+// Runs on the pool. `held` is the open image.
+Result<void> read_image(const RepairAnswers::Parts& parts, const net::RepairImageRequest& request,
+                        const Source& held, ImagePiece& out) {
+  out.source = held;
+  const bool of_use = held && held->info().applied.index >= request.least;
+  // Whoever begins, perhaps anew, is given one that is whole now.
+  const bool begun = of_use && request.image == held->info().applied;
+  if (!begun) {
+    TRY_ASSIGN(source, open_image(parts, request.least));
+    out.source = std::move(source);
+  }
+  if (!out.source) return {};
+  net::RepairImage& reply = out.reply;
+  reply.image = out.source->info().applied;
+  reply.image_bytes = out.source->bytes();
+  // Of another image than was begun, the beginning.
+  const bool goes_on = request.image == reply.image;
+  reply.from_byte = goes_on ? std::min(request.from_byte, reply.image_bytes) : 0;
+  TRY_ASSIGN(bytes, out.source->read(reply.from_byte, parts.piece_bytes));
+  reply.bytes = Payload(std::move(bytes));
+  return {};
+}
+
+}  // namespace
+
+RepairAnswers::RepairAnswers(Parts parts) : parts_(std::move(parts)) {}
+
+template <class Reply>
+void RepairAnswers::send(Reply reply) {
+  parts_.ports.send(
+      {.group = parts_.group, .incarnation = parts_.incarnation, .body = std::move(reply)});
+}
 
 void RepairAnswers::on_request(const net::RepairRequest& request) {
   // The one before it is answered first; it is asked again.
@@ -37,7 +88,7 @@ void RepairAnswers::on_request(const net::RepairRequest& request) {
   if (request.last) return answer(request, std::move(reply));
   if (parts_.core.role() != raft::Role::kLeader) return send(std::move(reply));
   busy_.insert(request.from);
-  parts_.confirm([this, alive = alive_, reply](const Result<void>& confirmed) {
+  parts_.confirm([this, alive = lifetime_.flag(), reply](const Result<void>& confirmed) {
     if (!*alive) return;
     busy_.erase(reply.to);
     if (confirmed) answer_end(reply);
@@ -107,7 +158,7 @@ void RepairAnswers::read(net::RepairReply reply,
         *outcome = fill(*out);
         return {};
       },
-      [this, alive = alive_, out, outcome](const Result<void>& ran) {
+      [this, alive = lifetime_.flag(), out, outcome](const Result<void>& ran) {
         if (!*alive) return;
         busy_.erase(out->to);
         if (ran && !*outcome && outcome->error().code() == Errc::kCorrupt) {
@@ -120,9 +171,34 @@ void RepairAnswers::read(net::RepairReply reply,
       });
 }
 
-void RepairAnswers::send(net::RepairReply reply) {
-  parts_.ports.send(
-      {.group = parts_.group, .incarnation = parts_.incarnation, .body = std::move(reply)});
+void RepairAnswers::on_request(const net::RepairImageRequest& request) {
+  if (parts_.core.left_behind()) return;
+  // It is asked for again.
+  if (reads_image_) return;
+  reads_image_ = true;
+  idle_ticks_ = 0;
+  auto piece = std::make_shared<ImagePiece>();
+  piece->reply = {.from = request.to,
+                  .to = request.from,
+                  .number = request.number,
+                  .recovery = parts_.core.recovery()};
+  // In line with the writing of images, which removes old ones.
+  parts_.ports.run(
+      Pool::kBackground,
+      [this, request, piece, held = image_] { return read_image(parts_, request, held, *piece); },
+      [this, alive = lifetime_.flag(), piece, least = request.least](const Result<void>& outcome) {
+        if (!*alive) return;
+        reads_image_ = false;
+        // What could not be read now may be readable later.
+        if (!outcome) return;
+        image_ = piece->source;
+        if (!image_) parts_.need_image(least);
+        send(std::move(piece->reply));
+      });
+}
+
+void RepairAnswers::tick() {
+  if (image_ && !reads_image_ && ++idle_ticks_ > kIdleTicks) image_.reset();
 }
 
 }  // namespace lignum::server

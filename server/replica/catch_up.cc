@@ -89,13 +89,7 @@ void RecentEntries::pop_front() {
 }
 
 CatchUp::CatchUp(Ports& ports, storage::Log& log, const RecentEntries& recent, Supply supply)
-    : ports_(ports),
-      log_(log),
-      recent_(recent),
-      supply_(std::move(supply)),
-      alive_(std::make_shared<bool>(true)) {}
-
-CatchUp::~CatchUp() { *alive_ = false; }
+    : ports_(ports), log_(log), recent_(recent), supply_(std::move(supply)) {}
 
 void CatchUp::fetch(const raft::Fetch& fetch) {
   if (buggify(Buggify::kServerFetchWaits)) {
@@ -129,7 +123,7 @@ void CatchUp::read(const raft::Fetch& fetch) {
         *entries = plan->run();
         return {};
       },
-      [this, alive = alive_, fetch, entries](const Result<void>& outcome) {
+      [this, alive = lifetime_.flag(), fetch, entries](const Result<void>& outcome) {
         if (!*alive) return;
         --reads_;
         if (!outcome || (!*entries && is_shortage(entries->error()))) {

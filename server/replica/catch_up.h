@@ -74,9 +74,6 @@ class CatchUp {
 
   // References must outlive this object.
   CatchUp(Ports& ports, storage::Log& log, const RecentEntries& recent, Supply supply);
-  ~CatchUp();
-  CatchUp(const CatchUp&) = delete;
-  CatchUp& operator=(const CatchUp&) = delete;
 
   void fetch(const raft::Fetch& fetch);
   // Tries the waiting fetches again.
@@ -93,7 +90,7 @@ class CatchUp {
   Supply supply_;
   std::vector<raft::Fetch> waiting_;
   std::size_t reads_ = 0;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -38,10 +38,7 @@ LogWriter::LogWriter(Parts parts, Events& events)
       log_(parts.log),
       ports_(parts.ports),
       save_hard_state_(std::move(parts.save_hard_state)),
-      events_(events),
-      alive_(std::make_shared<bool>(true)) {}
-
-LogWriter::~LogWriter() { *alive_ = false; }
+      events_(events) {}
 
 void LogWriter::stage(raft::PersistOp operation, std::optional<Term> own) {
   if (broken_) return;
@@ -109,7 +106,7 @@ void LogWriter::put_restore(Held held) {
         *passing = outcome.error();
         return {};
       },
-      [this, alive = alive_, passing](const Result<void>& outcome) {
+      [this, alive = lifetime_.flag(), passing](const Result<void>& outcome) {
         if (!*alive) return;
         if (!*passing) return flushed(outcome);
         begin_anew(**passing, "a snapshot cannot be installed");
@@ -176,7 +173,7 @@ void LogWriter::launch() {
     return;
   }
   // Operations without bytes: there is nothing to wait for.
-  ports_.post([this, alive = alive_] {
+  ports_.post([this, alive = lifetime_.flag()] {
     if (*alive) flushed({});
   });
 }
@@ -202,7 +199,7 @@ void LogWriter::flush(const Flight& flight) {
         *held_up = true;
         return {};
       },
-      [this, alive = alive_, shortage](const Result<void>& outcome) {
+      [this, alive = lifetime_.flag(), shortage](const Result<void>& outcome) {
         if (!*alive) return;
         if (!*shortage) return flushed(outcome);
         wait_for_enough(**shortage);

@@ -89,9 +89,6 @@ class LogWriter {
 
   // References must outlive this object.
   LogWriter(Parts parts, Events& events);
-  ~LogWriter();
-  LogWriter(const LogWriter&) = delete;
-  LogWriter& operator=(const LogWriter&) = delete;
 
   // Adds the next operation. `own` is the newest term in which this replica led. The writer fills
   // in the previous chain of entries of that term. All other entries must continue the log's chain
@@ -167,8 +164,7 @@ class LogWriter {
   std::optional<std::int64_t> idle_at_;
   // After a divergence or a failed write.
   bool broken_ = false;
-  // False after the writer is destroyed; callbacks from the pool check it.
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -1,5 +1,7 @@
 #include "server/replica/replica.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -7,198 +9,65 @@
 #include <expected>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
+#include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
 
-#include <fmt/format.h>
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/core.h"
 #include "raft/entry.h"
+#include "raft/membership.h"
 #include "raft/messages.h"
+#include "raft/options.h"
 #include "raft/output.h"
+#include "raft/quorum.h"
+#include "server/base/halted.h"
 #include "server/base/ports.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
+#include "server/replica/catch_up.h"
 #include "server/replica/clocks.h"
 #include "server/replica/disk_watch.h"
+#include "server/replica/log_writer.h"
 #include "server/replica/upkeep.h"
 #include "server/snapshot/checkpoints.h"
 #include "storage/format/checksums.h"
+#include "storage/format/file.h"
+#include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
+#include "storage/node/image_transfer.h"
 
 namespace lignum::server {
-
-namespace {
-
-// Bytes of a leader's entries in `message`; 0 for what needs no room in the log.
-std::size_t room_needed(const raft::Message& message) {
-  const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
-  std::size_t bytes = 0;
-  if (append == nullptr) return bytes;
-  for (const Entry& entry : append->entries) bytes += entry.payload.size() + kLogEntryWeight;
-  return bytes;
-}
-
-}  // namespace
-
-Replica::Replica(ReplicaParts parts, AppliedMark applied, StateMachine& machine, Ports& ports,
-                 ReplicaOwner& owner)
-    : group_(parts.group),
-      incarnation_(parts.boot.group),
-      tick_us_(parts.tick_us),
-      ports_(ports),
-      owner_(owner),
-      machine_(machine, parts.boot.configs.front()),
-      log_(std::move(parts.log)),
-      core_(parts.raft, std::move(parts.boot)),
-      disk_(parts.disk),
-      highest_stamp_(parts.highest_stamp),
-      clock_(std::max(log_->last_append_time(), applied.append_time), highest_stamp_),
-      confirmed_clock_(parts.clock_proof_us, ports_.now()),
-      applied_(applied),
-      writer_({.group = group_,
-               .log = *log_,
-               .ports = ports_,
-               .save_hard_state = std::move(parts.save_hard_state)},
-              *this),
-      catch_up_(ports_, *log_, recent_,
-                [this](const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
-                  supply(fetch, std::move(entries));
-                }),
-      upkeep_({.group = group_,
-               .ports = ports_,
-               .log = *log_,
-               .machine = machine_,
-               .applied = applied_,
-               .checkpoints = std::move(parts.checkpoints),
-               .pinned = [this] { return sender_.pinned(); },
-               .ended = [this] { on_upkeep_ended(); }}),
-      sender_({.group = group_,
-               .incarnation = incarnation_,
-               .ports = ports_,
-               .log = *log_,
-               .checkpoints = upkeep_.checkpoints(),
-               .piece_bytes = parts.snapshot_piece_bytes,
-               .pace = parts.pace,
-               .need_image = [this] { upkeep_.make_image(); },
-               .failed =
-                   [this](const raft::SendSnapshot& request) {
-                     core_.on_snapshot_sent(request, std::nullopt);
-                   },
-               .damaged = [this](const Error& error) { halt_unreadable(error); }}),
-      receiver_({.group = group_,
-                 .incarnation = incarnation_,
-                 .ports = ports_,
-                 .log = *log_,
-                 .checkpoints = upkeep_.checkpoints(),
-                 .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); }}),
-      answers_({.group = group_,
-                .incarnation = incarnation_,
-                .ports = ports_,
-                .log = *log_,
-                .core = core_,
-                .piece_bytes = parts.snapshot_piece_bytes,
-                .confirm =
-                    [this](ReadWaiters::Callback callback) {
-                      confirm_read(ports_.now().monotonic_us + kRepairConfirmUs,
-                                   std::move(callback));
-                    },
-                .damaged = [this](const Error& error) { halt_unreadable(error); }}),
-      repair_images_({.group = group_,
-                      .incarnation = incarnation_,
-                      .ports = ports_,
-                      .directory = upkeep_.checkpoints().images(),
-                      .piece_bytes = parts.snapshot_piece_bytes,
-                      .need_image =
-                          [this](Index least) {
-                            const bool serves = !quiet() && damage_.empty();
-                            if (serves && applied_.id.index >= least) upkeep_.make_image();
-                          }}),
-      scrubber_({.ports = ports_,
-                 .log = *log_,
-                 .pace = parts.scrub,
-                 .damaged = [this](const Error& error) { halt_unreadable(error); }}),
-      mended_(parts.mended),
-      alive_(std::make_shared<bool>(true)) {
-  CHECK(applied_.id.index <= log_->last().index);
-  log_->on_preparation([this] { on_preparation(); });
-  ports_.on_wake([this, alive = alive_] {
-    if (*alive) on_timer();
-  });
-}
-
-Replica::~Replica() {
-  *alive_ = false;
-  if (stuck_) disk_.end_stuck();
-}
-
-void Replica::start() {
-  started_ = true;
-  note_left_behind();
-  if (alone()) core_.tick();
-  pump();
-}
 
 // ---------------------------------------------------------------- inputs
 
 void Replica::receive(net::PeerMessage received) {
   if (quiet() || !damage_.empty() || received.incarnation != incarnation_) return;
   hear_time(received);
-  if (const auto* const request = std::get_if<net::RepairRequest>(&received.body)) {
-    return answers_.on_request(*request);
-  }
-  if (const auto* const request = std::get_if<net::RepairImageRequest>(&received.body)) {
-    if (!core_.left_behind()) repair_images_.on_request(*request, core_.recovery());
-    return;
-  }
-  if (const auto* const request = std::get_if<net::LeaveRequest>(&received.body)) {
-    return answer_leave(*request);
-  }
-  if (!std::holds_alternative<raft::Message>(received.body)) {
-    return receive_snapshot(std::move(received));
-  }
-  raft::Message message = std::get<raft::Message>(std::move(received.body));
-  const std::size_t bytes = room_needed(message);
-  if (bytes == 0) return step(std::move(message));
-  if (buggify(Buggify::kServerEntriesDropped)) return;
-  if (incoming_.empty()) {
-    switch (room(bytes)) {
-      case storage::Room::kReady:
-        return step(std::move(message));
-      case storage::Room::kPreparing:
-        if (!upkeep_.stall()) break;
-        [[fallthrough]];
-      case storage::Room::kNoSpace:
-      case storage::Room::kFailed:
-        // What is left out is lost, as far as the leader can tell; it goes on trying.
-        if (keep_what_gives_space(message)) step(std::move(message));
-        return;
-    }
-  }
-  if (incoming_bytes_ + bytes > kIncomingBytesMax) return;
-  incoming_bytes_ += bytes;
-  incoming_.push_back(std::move(message));
-  wake_by(ports_.now().monotonic_us + kIncomingPollUs);
-}
-
-void Replica::receive_waiting() {
-  while (!incoming_.empty() && damage_.empty()) {
-    const std::size_t bytes = room_needed(incoming_.front());
-    const storage::Room found = room(bytes);
-    if (found == storage::Room::kPreparing && !upkeep_.stall()) return;
-    raft::Message message = std::move(incoming_.front());
-    incoming_.pop_front();
-    incoming_bytes_ -= bytes;
-    if (found == storage::Room::kReady) step(std::move(message));
+  if (auto* const message = std::get_if<raft::Message>(&received.body)) {
+    room_.receive(std::move(*message));
+  } else if (const auto* const entries = std::get_if<net::RepairRequest>(&received.body)) {
+    answers_.on_request(*entries);
+  } else if (const auto* const image = std::get_if<net::RepairImageRequest>(&received.body)) {
+    answers_.on_request(*image);
+  } else if (const auto* const leave = std::get_if<net::LeaveRequest>(&received.body)) {
+    answer_leave(*leave);
+  } else if (auto* const pull = std::get_if<net::SnapshotPull>(&received.body)) {
+    sender_.on_pull(std::move(*pull));
+  } else {
+    receiver_.receive(std::move(received), core_.term(), core_.commit());
   }
 }
 
@@ -211,12 +80,29 @@ void Replica::step(raft::Message message) {
   schedule_pump();
 }
 
-void Replica::unreachable(NodeId node) {
-  if (quiet() || !damage_.empty()) return;
-  for (const ReplicaId& member : core_.membership().members()) {
-    if (member.node == node) core_.on_unreachable(member);
+Result<LogId> Replica::propose(Entry entry) { return propose_at_least(0, std::move(entry)); }
+
+Result<LogId> Replica::propose_at_least(TimeUs time, Entry entry) {
+  if (!admitting()) return std::unexpected(refusal());
+  const Now now = ports_.now();
+  if (const auto step = clock_.observe(now)) leadership_.on_clock_step(*step);
+  // Every later stamp is above one that was given, though no entry took it.
+  if (core_.transferring()) return fail(Errc::kNotLeader, "the leader hands its group over");
+  entry.header.append_time = clock_.stamp_at_least(now, time);
+  const TimeUs stamp = entry.header.append_time;
+  const std::size_t bytes = entry.payload.size() + kLogEntryWeight;
+  auto id = core_.propose(std::move(entry));
+  if (id) {
+    last_proposed_ = stamp;
+    room_.on_proposed(bytes);
+    schedule_pump();
   }
-  schedule_pump();
+  return id;
+}
+
+TimeUs Replica::last_stamp() const {
+  const bool in_flight = core_.last().index > applied_.id.index;
+  return in_flight ? std::max(last_proposed_, applied_.append_time) : applied_.append_time;
 }
 
 Result<void> Replica::wait_for(LogId id, std::int64_t deadline_monotonic_us,
@@ -239,70 +125,12 @@ void Replica::confirm_read(std::int64_t deadline_monotonic_us, ReadWaiters::Call
   schedule_pump();
 }
 
-void Replica::wake_by(std::int64_t monotonic_us) {
-  if (armed_for_ && *armed_for_ <= monotonic_us) return;
-  armed_for_ = monotonic_us;
-  ports_.wake_at(monotonic_us);
-}
-
-storage::Room Replica::room(std::size_t bytes, EntryUse use) {
-  storage::Room found = storage::Room::kPreparing;
-  if (upkeep_.behind(use)) {
-    wake_by(upkeep_.urge());
-  } else {
-    const std::size_t all = unstaged_bytes_ + bytes + kLogEntryWeight;
-    found = use == EntryUse::kTakesSpace ? log_->room(all) : log_->upkeep_room(all);
-  }
-  if (found == storage::Room::kReady) return found;
-  room_missed_ = bytes;
-  count_time();
-  return found;
-}
-
-void Replica::on_timer() {
-  const Now now = ports_.now();
-  armed_for_.reset();
-  if (names_lost()) return;
-  waiters_.expire(now.monotonic_us);
-  reads_.expire(now.monotonic_us);
-  if (tick_at_ && *tick_at_ <= now.monotonic_us) tick(now.monotonic_us);
-  receive_waiting();
-  if (std::exchange(apply_waits_, false)) schedule_pump();
-  const auto writer_wants = writer_.on_timer(now);
-  if (upkeep_.behind(EntryUse::kTakesSpace) && !stopping_) wake_by(upkeep_.urge());
-  const auto preparation_wants = retry_preparation(now);
-  const auto owner_wants = owner_.on_timer(now);
-  const auto successor_wants = campaign_if_due(now);
-  for (const auto& deadline : {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_,
-                               writer_wants, preparation_wants, owner_wants, successor_wants}) {
-    if (deadline) wake_by(*deadline);
-  }
-  if (!incoming_.empty()) wake_by(now.monotonic_us + kIncomingPollUs);
-}
-
-std::int64_t Replica::next_tick(std::int64_t now) const {
-  // Nodes on one machine have the same clock. They would campaign at the same moment.
-  const std::int64_t phase = core_.self().node.value() * tick_us_ / 3 % tick_us_;
-  return ((now - phase) / tick_us_ + 1) * tick_us_ + phase;
-}
-
-void Replica::tick(std::int64_t now) {
-  tick_at_.reset();
-  if (!ticks()) return;
-  // One, however late the timer was: time in which this process stood still is nobody's fault.
-  tick_at_ = next_tick(now);
-  drain();
-  watch_disk();
-  // Whoever was being sent something is no member any more.
-  if (leads_alone()) return sender_.clear();
-  core_.tick();
-  sender_.tick(core_);
-  if (installing_ == nullptr) receiver_.tick(core_.commit());
-  catch_up_.retry();
-  drain();
-  repair_images_.tick();
-  scrubber_.tick(now);
-  schedule_pump();
+void Replica::on_snapshot_ready(const net::SnapshotOffer& offer) {
+  step({.from = offer.from,
+        .to = core_.self(),
+        .recovery = offer.recovery,
+        .body = raft::InstallSnapshot{
+            .term = offer.term, .session = offer.session, .snapshot = offer.snapshot}});
 }
 
 // ---------------------------------------------------------------- the order of durability
@@ -310,7 +138,7 @@ void Replica::tick(std::int64_t now) {
 void Replica::schedule_pump() {
   if (pump_posted_) return;
   pump_posted_ = true;
-  ports_.post([this, alive = alive_] {
+  ports_.post([this, alive = lifetime_.flag()] {
     if (!*alive) return;
     pump_posted_ = false;
     pump();
@@ -337,7 +165,7 @@ void Replica::drain() {
     // A halted replica makes no promises any more.
     if (damage_.empty()) execute(output_);
   }
-  unstaged_bytes_ = 0;
+  room_.on_staged();
   draining_ = false;
 }
 
@@ -353,17 +181,17 @@ void Replica::execute(raft::Output& output) {
   if (output.persist) stage(std::move(*output.persist));
   if (!damage_.empty()) return;
   for (const raft::Fetch& fetch : output.fetch) catch_up_.fetch(fetch);
-  for (const raft::SendSnapshot& each : output.send_snapshot) send_snapshot(each);
+  for (const raft::SendSnapshot& each : output.send_snapshot) {
+    if (buggify(Buggify::kServerFreshImage)) upkeep_.checkpoint();
+    sender_.want(each);
+  }
   for (raft::Message& message : output.send_now) send(std::move(message));
   for (const raft::ReadReady& read : output.reads) reads_.answer(read, applied_.id.index);
 }
 
 void Replica::stage(raft::PersistOp operation) {
   if (operation.restore) {
-    // The core takes one only from on_snapshot_ready().
-    CHECK(installing_ != nullptr && installing_->mark.id == operation.restore->id);
-    installing_->taken = true;
-    installing_->stage = receiver_.take_stage();
+    receiver_.accept(operation.restore->id);
     upkeep_.hold();
   }
   for (Entry& entry : operation.append) {
@@ -387,11 +215,33 @@ void Replica::send(raft::Message message) {
   ports_.send(std::move(sent));
 }
 
+void Replica::tell_time(net::PeerMessage& message) const {
+  message.highest_stamp = highest_stamp_.get();
+  const Now now = ports_.now();
+  const bool leads = core_.role() == raft::Role::kLeader;
+  if (leads && confirmed_clock_.unbroken()) message.confirmed_us = confirmed_clock_.at(now);
+  message.wall_ahead_us = confirmed_clock_.wall_ahead(now);
+}
+
+void Replica::hear_time(const net::PeerMessage& message) {
+  highest_stamp_.raise(message.highest_stamp);
+  const auto* const sent = std::get_if<raft::Message>(&message.body);
+  if (sent == nullptr) return;
+  const Now now = ports_.now();
+  confirmed_clock_.hear(sent->from, message.wall_ahead_us, now);
+  const Term term = raft::term_of(*sent);
+  const bool of_leader = std::holds_alternative<raft::AppendEntries>(sent->body) ||
+                         std::holds_alternative<raft::Heartbeat>(sent->body);
+  if (of_leader && term >= core_.term() && message.confirmed_us) {
+    confirmed_clock_.follow(term, *message.confirmed_us, now);
+  }
+}
+
 void Replica::supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
   if (!damage_.empty()) return;
   // From memory it comes while draining.
   const bool read = !draining_;
-  if (read) on_disk_answer(DiskWait::kRead);
+  if (read) leadership_.on_disk_answer(DiskWait::kRead);
   if (entries) {
     core_.supply(fetch, std::move(*entries));
   } else if (entries.error().code() == Errc::kTrimmed) {
@@ -415,22 +265,14 @@ void Replica::on_persisted(raft::PersistOp operation) {
 }
 
 void Replica::on_flushed() {
-  on_disk_answer(DiskWait::kFlush);
+  leadership_.on_disk_answer(DiskWait::kFlush);
   catch_up_.retry();
   pump();
 }
 
-void Replica::on_divergence(std::string what) { halt(std::move(what)); }
-
-void Replica::on_disk_failed() { halt("a write or sync of live data failed"); }
-
 void Replica::on_role_change(const raft::RoleChange& change) {
   owner_.on_leader(change.leader);
-  if (change.leader && change.leader->node == ended_leader_ && change.term == ended_term_) {
-    // Its last messages still arrive, but a process that has ended leads no more in this term.
-    core_.forget_leader();
-    schedule_pump();
-  }
+  leadership_.on_role_change(change);
   const bool leads = change.role == raft::Role::kLeader;
   if (leads && led_ == change.term) return;
   if (admitting_) {
@@ -444,52 +286,97 @@ void Replica::on_role_change(const raft::RoleChange& change) {
   clock_.forget_seen();
 }
 
-// ---------------------------------------------------------------- the end
+// ---------------------------------------------------------------- applying
 
-void Replica::stop(Task done) {
-  CHECK(!stopping_);
-  stopping_ = true;
-  stopped_ = std::move(done);
-  begin_hand_over();
-  if (!hand_over_until_) return go_quiet();
-  continue_hand_over();
-  pump();
-}
-
-void Replica::go_quiet() {
-  incoming_.clear();
-  incoming_bytes_ = 0;
-  sender_.clear();
-  receiver_.stop();
-  upkeep_.stop();
-  pump();
-}
-
-void Replica::on_upkeep_ended() {
-  if (upkeep_.behind(EntryUse::kTakesSpace)) on_disk_answer(DiskWait::kRoom);
-  const Index before_first(log_->first_index().value() - 1);
-  if (before_first > core_.base().index && damage_.empty()) {
-    if (const auto base = log_->id_at(before_first)) core_.on_compacted(*base);
+void Replica::apply_committed() {
+  // What follows a snapshot is applied to its state.
+  if (receiver_.installing()) return;
+  const Index target = mutant(Mutant::kAppliedBeforeFlush)
+                           ? core_.commit()
+                           : std::min(core_.commit(), core_.durable());
+  while (applied_.id.index < target && damage_.empty()) {
+    const Index next = applied_.id.index.next();
+    const RecentEntries::Item* const found = recent_.find(next);
+    if (found == nullptr) {
+      const Index until =
+          recent_.empty() ? target : std::min(target, Index(recent_.first().value() - 1));
+      if (!replay(until)) return;
+      continue;
+    }
+    const RecentEntries::Item item = *found;
+    if (!apply_one(item.entry, item.chain)) return;
   }
-  if (!names_lost()) writer_.retry();
-  advance_stop();
+  const bool none = alone() || buggify(Buggify::kServerRecentForgotten);
+  recent_.release(applied_.id.index, none ? 0 : kRecentBytes);
+  const auto own_no_op = core_.leadership_start();
+  const bool opened =
+      own_no_op && (applied_.id.index >= *own_no_op || mutant(Mutant::kAdmissionBeforeNoOp));
+  if (!admitting_ && opened && damage_.empty()) {
+    admitting_ = true;
+    owner_.on_admitting();
+  }
+  upkeep_.checkpoint_if_due();
 }
 
-void Replica::advance_stop() {
-  if (!quiet() || !stopped_ || writer_.flushing() || upkeep_.busy() || pump_posted_) return;
-  const bool sound = damage_.empty();
-  // It waited for the upkeep that was out.
-  if (sound && installing_ != nullptr) return;
-  const bool state_sound = sound || (log_damaged_ && !alone() && installing_ == nullptr);
-  if (state_sound && !upkeep_.failed() &&
-      applied_.id.index > upkeep_.checkpoints().durable_checkpoint()) {
-    upkeep_.checkpoint();
-    return;
+bool Replica::apply_one(const Entry& entry, const Hash128& chain) {
+  const Result<void> outcome = machine_.apply(entry);
+  if (!outcome) {
+    halt(fmt::format("entry {} contradicts the state: {}", entry.header.index.value(),
+                     outcome.error().message()));
+    return false;
   }
-  if (sound && writer_.write_marker()) return;
-  waiters_.fail_all();
-  reads_.fail_all(refusal());
-  ports_.post(std::exchange(stopped_, nullptr));
+  applied_ = {.id = entry.header.id(), .append_time = entry.header.append_time, .chain = chain};
+  upkeep_.applied(entry.payload.size() + kLogEntryWeight);
+  owner_.on_applied(entry);
+  waiters_.applied(applied_.id);
+  reads_.applied(applied_.id.index);
+  return true;
+}
+
+bool Replica::replay(Index to) {
+  while (applied_.id.index < to) {
+    auto plan = log_->read(applied_.id.index.next(), to, kReplayBytes);
+    auto entries = plan->run();
+    if (!entries && is_shortage(entries.error())) {
+      apply_waits_ = true;
+      wake_by(ports_.now().monotonic_us + tick_us_);
+      return false;
+    }
+    if (!entries) {
+      halt_unreadable(entries.error());
+      return false;
+    }
+    CHECK(!entries->empty());
+    for (const Entry& entry : *entries) {
+      CHECK(entry.header.index == applied_.id.index.next());
+      if (!apply_one(entry, storage::chain_after(entry.header))) return false;
+    }
+  }
+  return true;
+}
+
+void Replica::on_restored() {
+  // Also of a replica that has halted: what its writer held comes behind the snapshot.
+  recent_.clear();
+  // What was applied is older than the log by now: stop() makes no checkpoint of it for as long as
+  // something is being installed.
+  if (!damage_.empty()) return;
+  const auto installed = receiver_.finish(machine_);
+  if (!installed) {
+    return halt(fmt::format("the state that came with a snapshot cannot be read: {}",
+                            installed.error().message()));
+  }
+  applied_ = *installed;
+  if (mutant(Mutant::kRestoredTimeForgotten)) applied_.append_time = 0;
+  if (!mutant(Mutant::kRestoredStampsForgotten)) clock_.inherit(applied_.append_time);
+  upkeep_.restored();
+  ports_.report(Severity::kInfo, fmt::format("group {}: the snapshot up to entry {} is installed",
+                                             group_.value(), applied_.id.index.value()));
+  // First: whoever has waited looks at what the owner makes of the new state.
+  owner_.on_restored();
+  waiters_.passed(applied_.id.index);
+  reads_.applied(applied_.id.index);
+  upkeep_.checkpoint();
 }
 
 }  // namespace lignum::server

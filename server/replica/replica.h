@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -26,10 +25,11 @@
 #include "server/group/open_work.h"
 #include "server/repair/log_scrubber.h"
 #include "server/repair/repair_answers.h"
-#include "server/repair/repair_images.h"
 #include "server/replica/catch_up.h"
 #include "server/replica/clocks.h"
 #include "server/replica/disk_watch.h"
+#include "server/replica/leadership.h"
+#include "server/replica/log_room.h"
 #include "server/replica/log_writer.h"
 #include "server/replica/upkeep.h"
 #include "server/snapshot/checkpoints.h"
@@ -118,6 +118,10 @@ struct ReplicaStatus {
 //
 //     flushed ─ on_persisted ─ commit ─ apply ─ waiters
 //
+// This class holds that path (replica.cc), and the replica's life from start to stop or halt
+// (replica_life.cc). Everything else is a part with a header of its own: LogRoom, Leadership,
+// Upkeep, SnapshotSender, SnapshotReceiver, RepairAnswers and LogScrubber.
+//
 // An entry is applied and acknowledged only after the flush that contains it has completed. The
 // flush starts from a posted task, so all appends that already wait on the lane share it. A leader
 // sends its messages at the same time, so disks and network work in parallel.
@@ -135,22 +139,19 @@ struct ReplicaStatus {
 // nothing, and status() shows the damage. The applied state stays readable. A log that fails its
 // checksums is repaired from the other members, and a new Replica object takes over
 // (log_repairer.h).
-class Replica final : private LogWriter::Events {
+class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
  public:
   // `machine` has the state at `applied`, from a checkpoint or image. The log has all later
   // entries, and boot.configs the configuration at `applied`. All references must outlive the
   // replica.
   Replica(ReplicaParts parts, AppliedMark applied, StateMachine& machine, Ports& ports,
           ReplicaOwner& owner);
-  ~Replica() override;
-  Replica(const Replica&) = delete;
-  Replica& operator=(const Replica&) = delete;
 
   // Starts the ticks. A group of one voter elects itself at once. ReplicaOwner::on_admitting
   // reports when the replica can serve.
   void start();
   // Stops the replica: refuses proposals, hands leadership over if there are other voters (for at
-  // most kHandOverUs), waits for running flushes, writes a last checkpoint and a marker, then calls
+  // most a second), waits for running flushes, writes a last checkpoint and a marker, then calls
   // `done`. Called once.
   void stop(Task done);
 
@@ -170,7 +171,7 @@ class Replica final : private LogWriter::Events {
   // The node that leads the group. Empty if this replica leads or no leader is known.
   [[nodiscard]] std::optional<NodeId> other_leader() const;
   // This replica is the only member of the group.
-  [[nodiscard]] bool alone() const;
+  [[nodiscard]] bool alone() const { return core_.alone(); }
   // This replica is the only member and admits appends. So its applied state contains everything
   // that was ever acknowledged. (After all other members have left, it must be elected first.)
   [[nodiscard]] bool leads_alone() const { return alone() && admitting(); }
@@ -178,14 +179,16 @@ class Replica final : private LogWriter::Events {
   // Returns whether the log has room for another `bytes` of entries, in addition to the proposed
   // entries that are not staged yet. Also kPreparing while too much log waits for a checkpoint
   // (kCheckpointBacklogMax).
-  [[nodiscard]] storage::Room room(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
+  [[nodiscard]] storage::Room room(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace) {
+    return room_.room(bytes, use);
+  }
   // If too much log waits for a checkpoint and the last attempt failed: its error, kNoSpace or
   // kUnavailable. Otherwise empty. The next attempt follows within a second.
   [[nodiscard]] std::optional<Error> checkpoint_stall() const { return upkeep_.stall(); }
   // The last checkpoint failed.
   [[nodiscard]] bool checkpoint_failed() const { return upkeep_.failed(); }
   // The error for requests refused because room() returned kNoSpace or kFailed.
-  [[nodiscard]] Error room_error() const;
+  [[nodiscard]] Error room_error() const { return room_.error(); }
   // False if there are so many waiters that wait_for() would fail.
   [[nodiscard]] bool can_wait() const { return !waiters_.full(); }
 
@@ -248,7 +251,7 @@ class Replica final : private LogWriter::Events {
   // Number of snapshots that followers have installed since this replica started.
   [[nodiscard]] std::uint64_t snapshots_sent() const { return sender_.sent(); }
   // Number of snapshots that this replica has installed since it started.
-  [[nodiscard]] std::uint64_t snapshots_installed() const { return snapshots_installed_; }
+  [[nodiscard]] std::uint64_t snapshots_installed() const { return receiver_.installed(); }
 
   // A checkpoint starts after this much log was applied since the last one. The contract's bound is
   // twice that (rule D1), which leaves room for entries that arrive while the checkpoint is
@@ -262,32 +265,9 @@ class Replica final : private LogWriter::Events {
   static constexpr std::size_t kReplayBytes = std::size_t{4} << 20;
   // Bytes of applied entries kept in memory for followers.
   static constexpr std::size_t kRecentBytes = std::size_t{4} << 20;
-  // Limit for entries from the leader that wait while a segment is prepared. Further ones are
-  // dropped; the leader sends them again.
-  static constexpr std::size_t kIncomingBytesMax = std::size_t{32} << 20;
-  // How often the waiting entries are tried again.
-  static constexpr std::int64_t kIncomingPollUs = 500;
-  // Pause before a failed preparation of a segment is repeated.
-  static constexpr std::int64_t kPrepareRetryUs = 1'000'000;
-  // How long a stop may spend on handing leadership over: enough for two attempts.
-  static constexpr std::int64_t kHandOverUs = 1'000'000;
   // How long a leader may take to confirm that it still leads, before it tells a repairing member
   // where the log ends.
   static constexpr std::int64_t kRepairConfirmUs = 2'000'000;
-  // How many other voters a leader with a stuck disk asks to take over before it steps down. Each
-  // one gets an election timeout.
-  static constexpr std::size_t kStuckHandOversMax = 2;
-  // Ticks until it asks again, if it need not step down.
-  static constexpr raft::Ticks kStuckHandOverAgain = 100;
-  // From the end of the leader's process to the first campaign. By then all members have noticed
-  // the end.
-  static constexpr std::int64_t kSuccessorNoticeUs = 10'000;
-  // Time between the campaigns of two members.
-  static constexpr std::int64_t kSuccessorPaceUs = 60'000;
-  // Campaigns of one member. The first one fails if another member has not noticed the end yet.
-  static constexpr std::uint32_t kSuccessorCampaigns = 4;
-  // How often a lasting failure is reported again.
-  static constexpr std::int64_t kTroubleEveryUs = 60'000'000;
 
  private:
   // LogWriter::Events
@@ -296,15 +276,20 @@ class Replica final : private LogWriter::Events {
   void on_persisted(raft::PersistOp operation) override;
   void on_flushed() override;
   [[nodiscard]] bool may_restore() const override { return !upkeep_.busy(); }
-  [[nodiscard]] LogWriter::Restore begin_restore() override;
+  [[nodiscard]] LogWriter::Restore begin_restore() override { return receiver_.restore_work(); }
   void on_restored() override;
   void on_divergence(std::string what) override;
   void on_unreadable(const Error& error) override;
   void on_disk_failed() override;
 
-  // The log has no room for the entries of `message`. Keeps only the first ones if they free space
-  // or are a new leader's no-op, and the reserve has room for them. Returns false if it has not.
-  bool keep_what_gives_space(raft::Message& message);
+  // LogRoom::Host
+  void step(raft::Message message) override;
+  void on_room_missed() override { count_time(); }
+  void on_room_progress() override { leadership_.on_disk_answer(DiskWait::kRoom); }
+  // Leadership::Host
+  [[nodiscard]] Leadership::DiskWork disk_work() const override;
+  [[nodiscard]] bool awaits_room() override { return room_.awaited(); }
+  void schedule_pump() override;
 
   // Executes the core's outputs until there are none. Runs at once after every input except
   // proposals. So an output contains the consequences of one input, or only proposals, and stamps
@@ -315,15 +300,10 @@ class Replica final : private LogWriter::Events {
   void stage(raft::PersistOp operation);
   void send(raft::Message message);
   void supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries);
-  void step(raft::Message message);
-  // Snapshots.
-  void send_snapshot(const raft::SendSnapshot& request);
-  void receive_snapshot(net::PeerMessage received);
   void answer_leave(const net::LeaveRequest& request);
   // The whole snapshot is staged and verified.
   void on_snapshot_ready(const net::SnapshotOffer& offer);
-  // Passes waiting entries to the core if the log has room now.
-  void receive_waiting();
+
   void on_timer();
   // All groups of a node tick at the same moments, so that their messages to another node leave in
   // one write, and idle groups cost little.
@@ -331,13 +311,12 @@ class Replica final : private LogWriter::Events {
   void tick(std::int64_t now);
   // True if ticks are needed: the group has other members, or an operation waits for the disk.
   [[nodiscard]] bool ticks() const {
-    const bool disk = writer_.flushing() || room_missed_ || stuck_;
+    const bool disk = writer_.flushing() || room_.missed() || leadership_.stuck();
     const bool wanted = disk || !sender_.idle() || !leads_alone();
     return started_ && !quiet() && damage_.empty() && wanted;
   }
   // Schedules the next tick if one is needed and none is scheduled.
   void count_time();
-  void schedule_pump();
   void pump();
   void on_role_change(const raft::RoleChange& change);
   void apply_committed();
@@ -350,41 +329,14 @@ class Replica final : private LogWriter::Events {
   // replica, or that such a recovery may be incomplete.
   void note_left_behind();
   [[nodiscard]] std::string left_behind_text() const;
-  // The preparation of a segment has failed, or works again.
-  void on_preparation();
   // Returns true if a directory could not be synced. The process then ends.
   bool names_lost();
-  // Repeats a failed preparation if that is due. Returns the time of the next attempt.
-  std::optional<std::int64_t> retry_preparation(const Now& now);
-  [[nodiscard]] std::optional<std::int64_t> campaign_if_due(const Now& now);
-  void begin_hand_over();
-  void continue_hand_over();
-  [[nodiscard]] std::optional<ReplicaId> successor() const;
-  // Asks the next candidate to take over.
-  void give_away();
   // Messages between replicas carry stamps and clock readings.
   void tell_time(net::PeerMessage& message) const;
   void hear_time(const net::PeerMessage& message);
-  // The wall clock has stepped by this much against the monotonic one since the last entry.
-  void on_clock_step(std::int64_t by_us);
-  [[nodiscard]] bool serves_somebody() const;
-  [[nodiscard]] bool reads_for_others() const;
-  // An entry found no room, and the disk may still provide some: a segment or a checkpoint is being
-  // written.
-  [[nodiscard]] bool awaits_room();
-  // Called every tick. If the disk is stuck, a leader hands the group over and steps down if nobody
-  // takes it. Other replicas do not campaign until the disk works again.
-  void watch_disk();
-  // Hands the group over if this node has no current catalogue and therefore refuses appends.
-  void watch_catalogue();
-  void count_waits();
-  void count_wait(DiskWait what, bool waits);
-  void on_disk_answer(DiskWait what);
-  // A majority of the voters is active, and another voter stores what this disk cannot.
-  [[nodiscard]] bool others_go_on() const;
-  [[nodiscard]] std::string stuck_text() const;
   // The replica is stopping and no longer exchanges messages.
-  [[nodiscard]] bool quiet() const { return stopping_ && !hand_over_until_; }
+  [[nodiscard]] bool quiet() const { return stopping_ && !leadership_.handing_over(); }
+  void continue_hand_over();
   void go_quiet();
   void advance_stop();
 
@@ -396,7 +348,6 @@ class Replica final : private LogWriter::Events {
   ConfiguredState machine_;
   std::unique_ptr<storage::Log> log_;
   raft::Core core_;
-  DiskWatch& disk_;
   HighestStamp& highest_stamp_;
   AppendClock clock_;
   ConfirmedClock confirmed_clock_;
@@ -405,18 +356,17 @@ class Replica final : private LogWriter::Events {
   LogWriter writer_;
   CatchUp catch_up_;
   Upkeep upkeep_;
+  LogRoom room_;
+  Leadership leadership_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;
   RepairAnswers answers_;
-  RepairImages repair_images_;
   LogScrubber scrubber_;
   Waiters waiters_;
   ReadWaiters reads_;
 
   // The newest term in which this replica led. Entries of that term are its own.
   std::optional<Term> led_;
-  // Bytes of the entries proposed since the last pump.
-  std::size_t unstaged_bytes_ = 0;
   // Append time of the newest proposed entry.
   TimeUs last_proposed_ = 0;
   bool pump_posted_ = false;
@@ -428,61 +378,17 @@ class Replica final : private LogWriter::Events {
   raft::Output output_;
   bool started_ = false;
   bool admitting_ = false;
-  // Messages with entries that wait for room, in order of arrival.
-  std::deque<raft::Message> incoming_;
-  std::size_t incoming_bytes_ = 0;
-  // A snapshot that is being installed.
-  struct Installing {
-    // The core has accepted the snapshot. Before that it was only offered to the core.
-    bool taken = false;
-    std::unique_ptr<storage::LogStage> stage;
-    AppliedMark mark;
-    std::vector<std::pair<std::string, std::string>> pairs;
-  };
-  std::shared_ptr<Installing> installing_;
   std::optional<std::int64_t> tick_at_;
   std::optional<std::int64_t> armed_for_;
   std::string damage_;
   bool log_damaged_ = false;
   const bool mended_;
-  // The last reported reason why the log cannot grow.
-  struct Told {
-    Errc code;
-    std::int64_t at;
-  };
-  std::optional<Told> told_trouble_;
-  std::optional<std::int64_t> retry_preparation_at_;
   // The state that note_left_behind() reported last.
   std::optional<bool> told_left_behind_;
-  // The bytes that found no room, and the log's count of preparation steps at the last check.
-  std::optional<std::size_t> room_missed_;
-  std::uint64_t preparation_steps_ = 0;
-  DiskWaits waits_;
-  // The commit index at the last tick.
-  Index committed_;
-  std::uint64_t snapshot_reads_ = 0;
-  std::uint64_t snapshots_installed_ = 0;
-  // This replica has waited too long for its disk. The operator was told, and disk_ counts it.
-  bool stuck_ = false;
-  // True if any replica on this node was stuck at the last tick.
-  bool disk_was_stuck_ = false;
-  // Ticks since the last other voter failed to take over.
-  raft::Ticks not_taken_over_for_ = 0;
-  // Ticks for which this replica has led without a current catalogue.
-  raft::Ticks without_catalogue_ = 0;
-  // When to campaign because the leader's process has ended.
-  std::optional<std::int64_t> campaign_at_;
-  std::uint32_t campaigns_left_ = 0;
-  // The leader whose process has ended, and its term.
-  std::optional<NodeId> ended_leader_;
-  Term ended_term_;
+
   bool stopping_ = false;
-  // Set while a stopping leader hands its group over: the time limit.
-  std::optional<std::int64_t> hand_over_until_;
-  std::size_t hand_overs_tried_ = 0;
   Task stopped_;
-  // False after the replica is destroyed; posted tasks check it.
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -23,10 +23,7 @@ Upkeep::Upkeep(Parts parts)
       applied_(parts.applied),
       checkpoints_(std::move(parts.checkpoints)),
       pinned_(std::move(parts.pinned)),
-      ended_(std::move(parts.ended)),
-      alive_(std::make_shared<bool>(true)) {}
-
-Upkeep::~Upkeep() { *alive_ = false; }
+      ended_(std::move(parts.ended)) {}
 
 void Upkeep::applied(std::size_t bytes) {
   bytes_since_checkpoint_ += bytes;
@@ -86,19 +83,20 @@ void Upkeep::begin() {
   if (checkpoints_->busy() || halted_ || held_) return;
   bytes_since_checkpoint_ = 0;
   bytes_being_saved_ = bytes_unsaved_;
-  checkpoints_->begin(applied_, machine_, [this, alive = alive_](const Result<void>& outcome) {
-    if (!*alive) return;
-    error_.reset();
-    if (outcome) {
-      bytes_unsaved_ -= bytes_being_saved_;
-    } else {
-      ports_.report(Severity::kWarn, fmt::format("group {}: no checkpoint: {}", group_.value(),
-                                                 outcome.error().describe()));
-      error_ = outcome.error();
-    }
-    clean();
-    ended_();
-  });
+  checkpoints_->begin(
+      applied_, machine_, [this, alive = lifetime_.flag()](const Result<void>& outcome) {
+        if (!*alive) return;
+        error_.reset();
+        if (outcome) {
+          bytes_unsaved_ -= bytes_being_saved_;
+        } else {
+          ports_.report(Severity::kWarn, fmt::format("group {}: no checkpoint: {}", group_.value(),
+                                                     outcome.error().describe()));
+          error_ = outcome.error();
+        }
+        clean();
+        ended_();
+      });
 }
 
 void Upkeep::clean() {
@@ -108,7 +106,7 @@ void Upkeep::clean() {
   if (clean_job_ == nullptr) return;
   ports_.run(
       Pool::kBackground, [job = clean_job_.get()] { return job->run(); },
-      [this, alive = alive_](const Result<void>& outcome) {
+      [this, alive = lifetime_.flag()](const Result<void>& outcome) {
         if (!*alive) return;
         log_.complete_clean(std::move(clean_job_), outcome.has_value());
         if (!outcome) {

@@ -49,9 +49,6 @@ class Upkeep {
     std::function<void()> ended;
   };
   explicit Upkeep(Parts parts);
-  ~Upkeep();
-  Upkeep(const Upkeep&) = delete;
-  Upkeep& operator=(const Upkeep&) = delete;
 
   // Counts applied bytes of log.
   void applied(std::size_t bytes);
@@ -111,8 +108,7 @@ class Upkeep {
   bool stopping_ = false;
   bool halted_ = false;
   bool held_ = false;
-  // False after this object is destroyed; callbacks from pools check it.
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -86,12 +86,9 @@ Checkpoints::Checkpoints(GroupId group, GroupIncarnation incarnation, storage::S
       prefix_(prefix_of(group)),
       store_(store),
       images_(std::move(images)),
-      ports_(ports),
-      alive_(std::make_shared<bool>(true)) {}
+      ports_(ports) {}
 
 std::string Checkpoints::prefix_of(GroupId group) { return fmt::format("{:08x}/", group.value()); }
-
-Checkpoints::~Checkpoints() { *alive_ = false; }
 
 Result<void> Checkpoints::take_stock(const std::vector<std::string>& names, std::string& remark) {
   for (const std::string& name : names) {
@@ -304,7 +301,8 @@ void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, WorkDone
       {.key = prefix_ + std::string(kMarkKey), .value = encode_mark(mark, incarnation_)});
   ports_.run(
       Pool::kBackground, [this, plan] { return write(*plan); },
-      [this, plan, alive = alive_, done = std::move(done)](const Result<void>& outcome) mutable {
+      [this, plan, alive = lifetime_.flag(),
+       done = std::move(done)](const Result<void>& outcome) mutable {
         if (*alive) completed(*plan, outcome, std::move(done));
       });
 }

@@ -48,11 +48,8 @@ class Checkpoints {
   // `images` is the group's own directory. References must outlive this object.
   Checkpoints(GroupId group, GroupIncarnation incarnation, storage::StateStore& store,
               std::shared_ptr<storage::Directory> images, Ports& ports);
-  ~Checkpoints();
   // What the keys of a group in the state store begin with.
   [[nodiscard]] static std::string prefix_of(GroupId group);
-  Checkpoints(const Checkpoints&) = delete;
-  Checkpoints& operator=(const Checkpoints&) = delete;
 
   // Returns the highest entry that a sound checkpoint or image has applied. Only durable entries
   // are applied, so a log that ends below it has lost entries. Called before the log is opened,
@@ -142,7 +139,7 @@ class Checkpoints {
   bool rewrite_ = false;
   bool out_of_reach_ = false;
   bool busy_ = false;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

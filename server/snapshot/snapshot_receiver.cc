@@ -8,9 +8,11 @@
 #include <string_view>
 #include <tuple>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include <fmt/format.h>
+#include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -18,6 +20,7 @@
 #include "raft/config_history.h"
 #include "server/base/ports.h"
 #include "server/base/state_machine.h"
+#include "server/replica/log_writer.h"
 #include "server/snapshot/checkpoints.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
@@ -40,17 +43,25 @@ Index end_of(const storage::KeptItem& item) {
 
 }  // namespace
 
-SnapshotReceiver::SnapshotReceiver(Parts parts)
-    : parts_(std::move(parts)), alive_(std::make_shared<bool>(true)) {}
+SnapshotReceiver::SnapshotReceiver(Parts parts) : parts_(std::move(parts)) {}
 
-SnapshotReceiver::~SnapshotReceiver() { *alive_ = false; }
+void SnapshotReceiver::receive(net::PeerMessage message, Term term, Index commit) {
+  if (installing()) return;
+  if (const auto* const offer = std::get_if<net::SnapshotOffer>(&message.body)) {
+    if (offer->term >= term) on_offer(*offer, commit);
+  } else if (auto* const log = std::get_if<net::SnapshotLog>(&message.body)) {
+    on_log(std::move(*log));
+  } else if (const auto* const image = std::get_if<net::SnapshotImage>(&message.body)) {
+    on_image(*image);
+  }
+}
 
 void SnapshotReceiver::on_offer(const net::SnapshotOffer& offer, Index commit) {
   if (stopped_) return;
   if (offer_ && age_of(offer) <= age_of(*offer_)) return;
   if (offer.last.id.index <= commit) {
     // Needless: the core says so to the leader.
-    if (!busy_) parts_.ready(offer);
+    if (!busy_) offer_to_core(offer);
     return;
   }
   if (busy_) {
@@ -155,22 +166,23 @@ void SnapshotReceiver::on_image(const net::SnapshotImage& piece) {
 
 void SnapshotReceiver::run(Work work, std::function<void()> then) {
   busy_ = true;
-  parts_.ports.run(Pool::kBackground, std::move(work),
-                   [this, alive = alive_, then = std::move(then)](const Result<void>& outcome) {
-                     if (!*alive) return;
-                     busy_ = false;
-                     idle_ticks_ = 0;
-                     if (stopped_) return drop_all();
-                     if (!outcome && outcome.error().code() != Errc::kOverloaded) {
-                       give_up(outcome.error());
-                     } else if (outcome) {
-                       then();
-                     }
-                     if (busy_ || !next_offer_) return;
-                     const net::SnapshotOffer next = *next_offer_;
-                     next_offer_.reset();
-                     on_offer(next, Index());
-                   });
+  parts_.ports.run(
+      Pool::kBackground, std::move(work),
+      [this, alive = lifetime_.flag(), then = std::move(then)](const Result<void>& outcome) {
+        if (!*alive) return;
+        busy_ = false;
+        idle_ticks_ = 0;
+        if (stopped_) return drop_all();
+        if (!outcome && outcome.error().code() != Errc::kOverloaded) {
+          give_up(outcome.error());
+        } else if (outcome) {
+          then();
+        }
+        if (busy_ || !next_offer_) return;
+        const net::SnapshotOffer next = *next_offer_;
+        next_offer_.reset();
+        on_offer(next, Index());
+      });
 }
 
 void SnapshotReceiver::verify() {
@@ -214,7 +226,7 @@ void SnapshotReceiver::verified() {
   if (after != storage::LogMark{} && std::ranges::find(ours, after) == ours.end()) {
     return drop_log();
   }
-  parts_.ready(offer);
+  offer_to_core(offer);
 }
 
 void SnapshotReceiver::give_up(const Error& why) {
@@ -248,7 +260,7 @@ void SnapshotReceiver::drop_log() {
 }
 
 void SnapshotReceiver::tick(Index commit) {
-  if (stopped_) return;
+  if (stopped_ || installing()) return;
   if (busy_) {
     if (offer_ && ++idle_ticks_ % kRetryTicks == 0) pull_nothing();
     return;
@@ -268,9 +280,46 @@ void SnapshotReceiver::tick(Index commit) {
   }
 }
 
-std::unique_ptr<storage::LogStage> SnapshotReceiver::take_stage() {
+void SnapshotReceiver::offer_to_core(const net::SnapshotOffer& offer) {
+  installing_ = std::make_shared<Installing>();
+  installing_->mark = {
+      .id = offer.last.id, .append_time = offer.last.append_time, .chain = offer.last.chain};
+  parts_.ready(offer);
+  // The core had no use for it: it comes from an earlier term, or the log reaches as far by now.
+  if (installing() && !installing_->accepted) installing_.reset();
+}
+
+void SnapshotReceiver::accept(LogId last) {
+  CHECK(installing() && installing_->mark.id == last);
   CHECK(!busy_ && staged_->log);
-  return std::move(staged_->log);
+  installing_->accepted = true;
+  installing_->stage = std::move(staged_->log);
+}
+
+LogWriter::Restore SnapshotReceiver::restore_work() {
+  storage::Directory& images = parts_.checkpoints.images();
+  const std::shared_ptr<Installing> installing = installing_;
+  return {.before = [installing, &images]() -> Result<void> {
+            TRY(storage::read_staged_image(
+                images, [&](std::string_view key, std::string_view value) -> Result<void> {
+                  installing->pairs.emplace_back(key, value);
+                  return {};
+                }));
+            return {};
+          },
+          .job = parts_.log.take_restore(std::move(installing_->stage)),
+          .after =
+              [installing, &images] {
+                return storage::install_staged_image(images, installing->mark.id.index);
+              }};
+}
+
+Result<AppliedMark> SnapshotReceiver::finish(StateMachine& machine) {
+  const std::shared_ptr<Installing> done = std::move(installing_);
+  machine.reset();
+  for (const auto& [key, value] : done->pairs) TRY(machine.restore(key, value));
+  ++installed_;
+  return done->mark;
 }
 
 void SnapshotReceiver::stop() {

@@ -76,10 +76,7 @@ SnapshotSender::SnapshotSender(Parts parts)
       pace_(parts.pace),
       need_image_(std::move(parts.need_image)),
       failed_(std::move(parts.failed)),
-      damaged_(std::move(parts.damaged)),
-      alive_(std::make_shared<bool>(true)) {}
-
-SnapshotSender::~SnapshotSender() { *alive_ = false; }
+      damaged_(std::move(parts.damaged)) {}
 
 template <class Body>
 void SnapshotSender::send(Body body) {
@@ -105,7 +102,7 @@ void SnapshotSender::open(Transfer& transfer) {
   ports_.run(
       Pool::kBackground,
       [this, out] { return open_image(checkpoints_.images(), incarnation_, *out); },
-      [this, alive = alive_, out, to = transfer.request.to,
+      [this, alive = lifetime_.flag(), out, to = transfer.request.to,
        number = transfer.number](const Result<void>& outcome) {
         if (!*alive) return;
         ++reads_done_;
@@ -229,7 +226,8 @@ void SnapshotSender::send_later(Transfer& transfer, const std::shared_ptr<Body>&
   transfer.busy = true;
   ++reads_begun_;
   ports_.run(Pool::kRead, std::move(read),
-             [this, alive = alive_, body, number = transfer.number](const Result<void>& outcome) {
+             [this, alive = lifetime_.flag(), body,
+              number = transfer.number](const Result<void>& outcome) {
                if (!*alive) return;
                ++reads_done_;
                Transfer* const mine = find(body->to, number);

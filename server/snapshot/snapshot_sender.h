@@ -80,9 +80,6 @@ class SnapshotSender {
     std::function<void(const Error&)> damaged;
   };
   explicit SnapshotSender(Parts parts);
-  ~SnapshotSender();
-  SnapshotSender(const SnapshotSender&) = delete;
-  SnapshotSender& operator=(const SnapshotSender&) = delete;
 
   void want(const raft::SendSnapshot& request);
   void on_pull(net::SnapshotPull pull);
@@ -148,7 +145,7 @@ class SnapshotSender {
   std::uint64_t sent_ = 0;
   std::uint64_t reads_begun_ = 0;
   std::uint64_t reads_done_ = 0;
-  std::shared_ptr<bool> alive_;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

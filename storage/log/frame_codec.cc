@@ -15,6 +15,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/file.h"
+#include "storage/log/log_mark.h"
 
 namespace lignum::storage {
 
@@ -128,6 +129,10 @@ Hash128 chain_after(const EntryHeader& header) {
   std::array<std::byte, kEntryHeaderBytes> bytes;
   encode_entry_header(header, bytes);
   return group_chain(bytes);
+}
+
+LogMark mark_after(const EntryHeader& header) {
+  return {.id = header.id(), .chain = chain_after(header), .append_time = header.append_time};
 }
 
 std::size_t encode_entry(const Envelope& envelope, const Entry& entry, Out out) {

@@ -14,6 +14,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/file.h"
+#include "storage/log/log_mark.h"
 
 namespace lignum::storage {
 
@@ -122,6 +123,9 @@ struct Frame {
 void encode_entry_header(const EntryHeader& header, std::span<std::byte, kEntryHeaderBytes> out);
 // Returns the group chain after an entry with this header.
 [[nodiscard]] Hash128 chain_after(const EntryHeader& header);
+
+// Returns the position in the log after an entry with this header.
+[[nodiscard]] LogMark mark_after(const EntryHeader& header);
 
 // Each writes a whole frame, padding included, to the front of `out` and returns its length. `out`
 // must have room for frame_bytes().

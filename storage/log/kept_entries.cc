@@ -121,10 +121,6 @@ Result<std::optional<LogMark>> known_at(const KeptSource& source, Index index) {
 
 }  // namespace
 
-LogMark mark_after(const EntryHeader& header) {
-  return {.id = header.id(), .chain = chain_after(header), .append_time = header.append_time};
-}
-
 Result<LogMark> mark_before(const Segment& source, const SegmentIndex& index,
                             const EntryHeader& header) {
   const Index wanted(header.index.value() - 1);

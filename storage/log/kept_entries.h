@@ -20,9 +20,6 @@
 
 namespace lignum::storage {
 
-// Returns the position in the log after an entry with this header.
-[[nodiscard]] LogMark mark_after(const EntryHeader& header);
-
 // Returns the position in the log before the entry of `header`, which is stored in `source`. Reads
 // it from the frame before the entry: another entry, or a skip. kCorrupt or kIo.
 [[nodiscard]] Result<LogMark> mark_before(const Segment& source, const SegmentIndex& index,

@@ -1,5 +1,4 @@
-// The cleaner of SegmentedLog (rule E): decides which data is live, deletes dead segments and
-// rewrites sparse ones.
+#include "storage/log/log_cleaner.h"
 
 #include <fmt/format.h>
 
@@ -28,7 +27,7 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/segmented_log.h"
+#include "storage/log/segment_preparation.h"
 
 namespace lignum::storage {
 
@@ -255,7 +254,7 @@ class CleanJob final : public FlushJob {
 
 }  // namespace
 
-void SegmentedLog::set_shard_start(ShardKey shard, Offset start, Index at) {
+void LogCleaner::set_shard_start(ShardKey shard, Offset start, Index at) {
   CHECK(told_starts_.empty() || told_starts_.back().at <= at);
   Offset& known = starts_[shard];
   if (known >= start) return;
@@ -263,12 +262,12 @@ void SegmentedLog::set_shard_start(ShardKey shard, Offset start, Index at) {
   told_starts_.push_back({.at = at, .shard = shard, .start = start});
 }
 
-std::optional<std::uint64_t> SegmentedLog::bytes_below(const Segment& segment, ShardKey shard,
-                                                       Offset offset) const {
+std::optional<std::uint64_t> LogCleaner::bytes_below(const Segment& segment, ShardKey shard,
+                                                     Offset offset) const {
   const auto summary = segment.shards().find(shard);
   if (summary == segment.shards().end() || offset <= summary->second.first) return 0;
   if (offset >= summary->second.end) return summary->second.bytes;
-  const auto index = footers_->get(segment);
+  const auto index = contents_.footers->get(segment);
   if (!index) return std::nullopt;
   const auto* const batches = (*index)->find(shard);
   if (batches == nullptr) return 0;
@@ -280,7 +279,7 @@ std::optional<std::uint64_t> SegmentedLog::bytes_below(const Segment& segment, S
   return bytes;
 }
 
-std::uint64_t SegmentedLog::live_bytes(const Segment& segment, const Starts& starts) const {
+std::uint64_t LogCleaner::live_bytes(const Segment& segment, const Starts& starts) const {
   std::uint64_t bytes = 0;
   for (const auto& [shard, summary] : segment.shards()) {
     const auto start = starts.find(shard);
@@ -291,7 +290,7 @@ std::uint64_t SegmentedLog::live_bytes(const Segment& segment, const Starts& sta
   return bytes;
 }
 
-std::unique_ptr<FlushJob> SegmentedLog::take_clean(Index durable_image) {
+std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_image) {
   if (clean_out_ || buggify(Buggify::kStorageNothingToClean)) return nullptr;
   for (; !told_starts_.empty() && told_starts_.front().at <= durable_image;
        told_starts_.pop_front()) {
@@ -299,8 +298,9 @@ std::unique_ptr<FlushJob> SegmentedLog::take_clean(Index durable_image) {
     Offset& known = imaged_starts_[told.shard];
     known = std::max(known, told.start);
   }
-  auto job = std::make_unique<CleanJob>(directory_, manifest_, options_, imaged_starts_);
-  for (const SegmentPtr& segment : segments_) {
+  auto job =
+      std::make_unique<CleanJob>(files_.directory, files_.manifest, files_.options, imaged_starts_);
+  for (const SegmentPtr& segment : contents_.segments) {
     const SegmentRecord& record = segment->record();
     // Stop at a segment whose footer is still being flushed: the manifest does not list it as
     // sealed yet, even if all its entries are durable.
@@ -311,8 +311,7 @@ std::unique_ptr<FlushJob> SegmentedLog::take_clean(Index durable_image) {
     if (live == 0) {
       job->targets.push_back({.segment = segment, .copy = std::nullopt});
     } else if (live < record.frames_end / 2 && live < segment->entry_bytes()) {
-      job->targets.push_back({.segment = segment, .copy = next_segment_});
-      next_segment_ = SegmentId(next_segment_.value() + 1);
+      job->targets.push_back({.segment = segment, .copy = spares_.take_id()});
     }
   }
   if (job->targets.empty()) return nullptr;
@@ -320,33 +319,33 @@ std::unique_ptr<FlushJob> SegmentedLog::take_clean(Index durable_image) {
   return job;
 }
 
-void SegmentedLog::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
+void LogCleaner::complete_clean(std::unique_ptr<FlushJob> job, bool ok) {
   CHECK(clean_out_);
   clean_out_ = false;
   auto& clean = dynamic_cast<CleanJob&>(*job);
   // Without the prepared manifest file, the next roll could fail and end the process. Preparing a
   // new segment also prepares that file, or reports why it cannot.
-  if (!clean.reserved) release_spare();
+  if (!clean.reserved) spares_.release();
   if (!ok) return;
   std::vector<SegmentPtr> dropped;
   for (Target& target : clean.targets) {
-    const auto at = std::find(segments_.begin(), segments_.end(), target.segment);
-    CHECK(at != segments_.end());
+    const auto at = std::find(contents_.segments.begin(), contents_.segments.end(), target.segment);
+    CHECK(at != contents_.segments.end());
     const auto made = clean.copies.find(target.segment->id());
     if (made == clean.copies.end()) {
-      segments_.erase(at);
+      contents_.segments.erase(at);
     } else {
       *at = made->second;
     }
     dropped.push_back(std::move(target.segment));
   }
   job.reset();
-  discard(std::move(dropped));
+  files_.discard(std::move(dropped));
   forget_dropped_shards();
 }
 
-void SegmentedLog::forget_dropped_shards() {
-  const std::vector<ShardKey> held = shards();
+void LogCleaner::forget_dropped_shards() {
+  const std::vector<ShardKey> held = contents_.shards();
   std::set<ShardKey> needed(held.begin(), held.end());
   for (const ToldStart& told : told_starts_) needed.insert(told.shard);
   const auto gone = [&needed](const Starts::value_type& known) {
@@ -357,13 +356,13 @@ void SegmentedLog::forget_dropped_shards() {
   std::erase_if(imaged_starts_, gone);
 }
 
-Log::Usage SegmentedLog::usage() const {
-  Usage usage{.bytes = 0, .live_bytes = 0, .segments = segments_.size()};
-  for (const SegmentPtr& segment : segments_) {
+Log::Usage LogCleaner::usage() const {
+  Log::Usage usage{.bytes = 0, .live_bytes = 0, .segments = contents_.segments.size()};
+  for (const SegmentPtr& segment : contents_.segments) {
     usage.bytes += segment->record().file_bytes;
     if (segment->record().sealed) usage.live_bytes += live_bytes(*segment, starts_);
   }
-  for (const auto& [shard, batches] : active_index_.shards()) {
+  for (const auto& [shard, batches] : contents_.active_index.shards()) {
     const auto known = starts_.find(shard);
     const Offset start = known == starts_.end() ? Offset(0) : known->second;
     for (const ShardEntry& batch : batches) {
@@ -373,36 +372,26 @@ Log::Usage SegmentedLog::usage() const {
   return usage;
 }
 
-std::optional<std::uint64_t> SegmentedLog::shard_bytes_below(ShardKey shard, Offset offset) const {
+std::optional<std::uint64_t> LogCleaner::shard_bytes_below(ShardKey shard, Offset offset) const {
   const auto start = starts_.find(shard);
   const Offset from = start == starts_.end() ? Offset(0) : start->second;
   if (offset <= from) return 0;
   std::uint64_t bytes = 0;
-  for (const SegmentPtr& segment : segments_) {
+  for (const SegmentPtr& segment : contents_.segments) {
     if (!segment->record().sealed) continue;
     const auto below = bytes_below(*segment, shard, offset);
     const auto gone = bytes_below(*segment, shard, from);
     if (!below || !gone) return std::nullopt;
     bytes += *below - *gone;
   }
-  const auto active = active_index_.shards().find(shard);
-  if (active == active_index_.shards().end()) return bytes;
+  const auto active = contents_.active_index.shards().find(shard);
+  if (active == contents_.active_index.shards().end()) return bytes;
   for (const ShardEntry& batch : active->second) {
     const Offset end = batch.base + batch.count;
     if (end > offset) break;
     if (end > from) bytes += batch.bytes;
   }
   return bytes;
-}
-
-std::vector<ShardKey> SegmentedLog::shards() const {
-  std::set<ShardKey> found;
-  for (const SegmentPtr& segment : segments_) {
-    if (!segment->record().sealed) continue;
-    for (const auto& [shard, summary] : segment->shards()) found.insert(shard);
-  }
-  for (const auto& [shard, batches] : active_index_.shards()) found.insert(shard);
-  return {found.begin(), found.end()};
 }
 
 }  // namespace lignum::storage

@@ -1,12 +1,13 @@
-// The read methods of SegmentedLog: they locate entries on the lane and return a ReadPlan that
-// reads them.
+#include "storage/log/log_reads.h"
 
 #include <algorithm>
 #include <cstddef>
+#include <deque>
 #include <expected>
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <utility>
 #include <variant>
@@ -18,11 +19,11 @@
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/log/kept_entries.h"
 #include "storage/log/log.h"
+#include "storage/log/log_mark.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/segmented_log.h"
-#include "storage/log/tail_cache.h"
 
 namespace lignum::storage {
 
@@ -232,10 +233,58 @@ std::unique_ptr<ReadPlan> plan_of(const Range& range, std::size_t bytes_max,
 
 }  // namespace
 
-Index SegmentedLog::first_index() const {
+void TailCache::add(const Entry& entry) {
+  shards_[entry.header.shard].push_back(entry);
+  order_.push_back(entry.header.shard);
+  bytes_ += kCachedEntryBytes + entry.payload.size();
+  const std::size_t most = buggify(Buggify::kStorageCacheEvicted) ? 0 : bytes_max_;
+  while (bytes_ > most) {
+    const auto oldest = shards_.find(order_.front());
+    order_.pop_front();
+    bytes_ -= kCachedEntryBytes + oldest->second.front().payload.size();
+    oldest->second.pop_front();
+    if (oldest->second.empty()) shards_.erase(oldest);
+  }
+}
+
+void TailCache::clear() {
+  shards_.clear();
+  order_.clear();
+  bytes_ = 0;
+}
+
+std::optional<std::vector<Entry>> TailCache::read(ShardKey shard,
+                                                  const ShardReadOptions& options) const {
+  const auto found = shards_.find(shard);
+  if (buggify(Buggify::kStorageCacheMiss)) return std::nullopt;
+  if (found == shards_.end() || options.from < found->second.front().header.base_offset) {
+    return std::nullopt;
+  }
+  const std::deque<Entry>& batches = found->second;
+  // Find the last batch that begins at or before `from`.
+  auto at = std::upper_bound(
+      batches.begin(), batches.end(), options.from,
+      [](Offset from, const Entry& entry) { return from < entry.header.base_offset; });
+  --at;
+  std::vector<Entry> entries;
+  std::size_t taken = 0;
+  for (; at != batches.end() && at->header.base_offset < options.below; ++at) {
+    if (at->header.base_offset + at->header.record_count <= options.from) continue;
+    if ((at->header.level_mask & options.level_mask) == 0) {
+      if (mutant(Mutant::kFilterEndsAtOthers)) break;
+      continue;
+    }
+    if (!entries.empty() && taken >= options.bytes_max) break;
+    taken += at->payload.size();
+    entries.push_back(*at);
+  }
+  return entries;
+}
+
+Index LogContents::first_index() const {
   // The first index after the newest hole.
-  Index first = segments_.back()->record().before.id.index.next();
-  for (auto at = std::next(segments_.rbegin()); at != segments_.rend(); ++at) {
+  Index first = active()->record().before.id.index.next();
+  for (auto at = std::next(segments.rbegin()); at != segments.rend(); ++at) {
     const SegmentRecord& record = (*at)->record();
     if (record.after.id.index.next() != first || record.holes) break;
     first = record.before.id.index.next();
@@ -243,21 +292,21 @@ Index SegmentedLog::first_index() const {
   return first;
 }
 
-std::optional<LogId> SegmentedLog::id_at(Index index) const {
-  if (index > mark_.id.index || index.next() < first_index()) return std::nullopt;
+std::optional<LogId> LogContents::id_at(Index index) const {
+  if (index > mark.id.index || index.next() < first_index()) return std::nullopt;
   // Find the last segment that begins at or before `index`.
   const auto after = std::partition_point(
-      segments_.begin(), segments_.end(),
+      segments.begin(), segments.end(),
       [index](const SegmentPtr& segment) { return segment->record().before.id.index < index; });
   // The next segment's record names this entry even if the entry itself was removed by the cleaner.
-  if (after != segments_.end() && (*after)->record().before.id.index == index) {
+  if (after != segments.end() && (*after)->record().before.id.index == index) {
     return (*after)->record().before.id;
   }
-  CHECK(after != segments_.begin());
+  CHECK(after != segments.begin());
   const SegmentPtr& segment = *std::prev(after);
   std::optional<Term> term;
   if (!segment->record().sealed) {
-    term = active_index_.term_at(index);
+    term = active_index.term_at(index);
   } else if (const auto sealed = index_of(segment)) {
     term = sealed->term_at(index);
   }
@@ -265,29 +314,29 @@ std::optional<LogId> SegmentedLog::id_at(Index index) const {
   return LogId{.term = *term, .index = index};
 }
 
-std::unique_ptr<ReadPlan> SegmentedLog::read(Index from, Index to, std::size_t bytes_max) {
+std::unique_ptr<ReadPlan> LogContents::read(Index from, Index to, std::size_t bytes_max) const {
   CHECK(from >= first_index());
   if (buggify(Buggify::kStorageShortRead)) bytes_max = 1;
   // Staged entries are not in the file yet.
-  return plan_of(IndexRange{.from = from, .to = std::min(to, durable_)}, bytes_max, segments_,
-                 active_index_, footers_);
+  return plan_of(IndexRange{.from = from, .to = std::min(to, durable)}, bytes_max, segments,
+                 active_index, footers);
 }
 
-std::unique_ptr<ReadPlan> SegmentedLog::read_shard(ShardKey shard,
-                                                   const ShardReadOptions& options) {
-  if (auto cached = cache_.read(shard, options)) {
+std::unique_ptr<ReadPlan> LogContents::read_shard(ShardKey shard,
+                                                  const ShardReadOptions& options) const {
+  if (auto cached = cache.read(shard, options)) {
     return std::make_unique<CachedPlan>(std::move(*cached));
   }
-  return plan_of(ShardRange{.shard = shard, .options = options}, options.bytes_max, segments_,
-                 active_index_, footers_);
+  return plan_of(ShardRange{.shard = shard, .options = options}, options.bytes_max, segments,
+                 active_index, footers);
 }
 
-std::shared_ptr<const SegmentIndex> SegmentedLog::index_of(const SegmentPtr& segment) const {
-  auto index = footers_->get(*segment);
+std::shared_ptr<const SegmentIndex> LogContents::index_of(const SegmentPtr& segment) const {
+  auto index = footers->get(*segment);
   return index ? *index : nullptr;
 }
 
-std::optional<Offset> SegmentedLog::find_time(ShardKey shard, TimeUs time) const {
+std::optional<Offset> LogContents::find_time(ShardKey shard, TimeUs time) const {
   const auto first_since = [time](const std::vector<ShardEntry>& batches) -> std::optional<Offset> {
     const auto at =
         std::partition_point(batches.begin(), batches.end(), [time](const ShardEntry& batch) {
@@ -296,7 +345,7 @@ std::optional<Offset> SegmentedLog::find_time(ShardKey shard, TimeUs time) const
         });
     return at == batches.end() ? std::nullopt : std::optional(at->base);
   };
-  for (const SegmentPtr& segment : segments_) {
+  for (const SegmentPtr& segment : segments) {
     const auto summary = segment->shards().find(shard);
     if (!segment->record().sealed || summary == segment->shards().end() ||
         summary->second.last_time < time ||
@@ -309,11 +358,11 @@ std::optional<Offset> SegmentedLog::find_time(ShardKey shard, TimeUs time) const
     const auto batches = index == nullptr ? nullptr : index->find(shard);
     return batches == nullptr ? summary->second.first : first_since(*batches);
   }
-  const auto active = active_index_.shards().find(shard);
-  return active == active_index_.shards().end() ? std::nullopt : first_since(active->second);
+  const auto newest = active_index.shards().find(shard);
+  return newest == active_index.shards().end() ? std::nullopt : first_since(newest->second);
 }
 
-std::optional<TimeUs> SegmentedLog::append_time_at(ShardKey shard, Offset offset) const {
+std::optional<TimeUs> LogContents::append_time_at(ShardKey shard, Offset offset) const {
   const auto time_in = [offset](const std::vector<ShardEntry>* batches) -> std::optional<TimeUs> {
     if (batches == nullptr) return std::nullopt;
     const auto after =
@@ -323,7 +372,7 @@ std::optional<TimeUs> SegmentedLog::append_time_at(ShardKey shard, Offset offset
     const ShardEntry& batch = *std::prev(after);
     return offset < batch.base + batch.count ? std::optional(batch.append_time) : std::nullopt;
   };
-  for (const SegmentPtr& segment : segments_) {
+  for (const SegmentPtr& segment : segments) {
     const auto summary = segment->shards().find(shard);
     if (!segment->record().sealed || summary == segment->shards().end() ||
         offset < summary->second.first || offset >= summary->second.end) {
@@ -332,19 +381,80 @@ std::optional<TimeUs> SegmentedLog::append_time_at(ShardKey shard, Offset offset
     const auto index = index_of(segment);
     return index == nullptr ? std::nullopt : time_in(index->find(shard));
   }
-  return time_in(active_index_.find(shard));
+  return time_in(active_index.find(shard));
 }
 
-Index SegmentedLog::index_at(TimeUs time) const {
-  for (const SegmentPtr& segment : segments_) {
+Index LogContents::index_at(TimeUs time) const {
+  for (const SegmentPtr& segment : segments) {
     const SegmentRecord& record = segment->record();
     if (record.sealed && record.after.append_time <= time) continue;
-    if (!record.sealed) return active_index_.first_after(time).value_or(mark_.id.index.next());
+    if (!record.sealed) return active_index.first_after(time).value_or(mark.id.index.next());
     const auto index = index_of(segment);
     if (index == nullptr) return record.before.id.index.next();
     if (const auto first = index->first_after(time)) return *first;
   }
-  return mark_.id.index.next();
+  return mark.id.index.next();
+}
+
+std::vector<ShardKey> LogContents::shards() const {
+  std::set<ShardKey> found;
+  for (const SegmentPtr& segment : segments) {
+    if (!segment->record().sealed) continue;
+    for (const auto& [shard, summary] : segment->shards()) found.insert(shard);
+  }
+  for (const auto& [shard, batches] : active_index.shards()) found.insert(shard);
+  return {found.begin(), found.end()};
+}
+
+std::vector<LogMark> LogContents::boundaries(std::size_t count_max) const {
+  std::vector<LogMark> marks;
+  for (auto at = segments.rbegin(); at != segments.rend() && marks.size() < count_max; ++at) {
+    const bool listed = (*at)->record().sealed && !(*at)->index_resident();
+    if (listed) marks.push_back((*at)->record().after);
+  }
+  return marks;
+}
+
+MarkSearch LogContents::find_mark(std::vector<LogMark> known) const {
+  KeptSource source = kept_source();
+  for (const LogMark& each : known) {
+    const auto at =
+        std::ranges::lower_bound(active_index.entries(), each.id.index, {}, &IndexEntry::index);
+    const bool here = at != active_index.entries().end() && at->index == each.id.index;
+    if (here && each.id.index <= durable) {
+      source.candidates.emplace_back(each, Location{.position = at->position, .bytes = at->bytes});
+    }
+  }
+  return [source = std::move(source), known = std::move(known)] {
+    return find_known_mark(source, known);
+  };
+}
+
+KeptRead LogContents::read_kept(Index after, Index to, std::size_t bytes_max) const {
+  CHECK(after < to);
+  CHECK(to <= durable);
+  KeptSource source = kept_source();
+  std::size_t bytes = 0;
+  const Index from = std::max(after, source.active_before.id.index).next();
+  auto at = std::ranges::lower_bound(active_index.entries(), from, {}, &IndexEntry::index);
+  for (; at != active_index.entries().end() && at->index <= to && bytes < bytes_max; ++at) {
+    bytes += at->bytes;
+    source.found.push_back({.position = at->position, .bytes = at->bytes});
+  }
+  return [source = std::move(source), after, to, bytes_max] {
+    return read_kept_items(source, after, to, bytes_max);
+  };
+}
+
+KeptSource LogContents::kept_source() const {
+  KeptSource source{.sealed = segments,
+                    .active = active(),
+                    .active_before = active()->record().before,
+                    .found = {},
+                    .candidates = {},
+                    .footers = footers};
+  source.sealed.pop_back();
+  return source;
 }
 
 }  // namespace lignum::storage

@@ -1,4 +1,8 @@
-#include "storage/log/log_recovery.h"
+// The implementation of SegmentedLog::open(): recovers a log after a crash.
+//
+// Recovery removes files that the manifest does not list, rewrites the manifest unchanged, and
+// overwrites a torn tail with zeros. It can be interrupted at any point and run again. Used only at
+// start; blocks.
 
 #include <fmt/format.h>
 
@@ -21,19 +25,54 @@
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_frames.h"
 #include "storage/log/segment_index.h"
+#include "storage/log/segment_preparation.h"
 #include "storage/log/segment_writer.h"
 #include "storage/log/segmented_log.h"
-#include "storage/log/tail_scan.h"
 
 namespace lignum::storage {
 
 namespace {
 
-constexpr std::size_t kZeroBytes = std::size_t{1} << 20;
+constexpr std::size_t kCutBytes = std::size_t{1} << 20;
 constexpr std::size_t kRewriteBytes = std::size_t{1} << 20;
 
 }  // namespace
+
+class LogRecovery {
+ public:
+  LogRecovery(Directory& directory, const SegmentedLogOptions& options, const LogEvidence& evidence)
+      : directory_(directory), options_(options), evidence_(evidence) {}
+
+  [[nodiscard]] Result<SegmentedLog::Opened> run();
+
+ private:
+  Result<void> check_identity(const Manifest& manifest) const;
+  Result<void> open_segments(const Manifest& manifest);
+  // Checks that the file is the segment that its name says, of this group and this node.
+  Result<void> check_header(const Segment& segment) const;
+  Result<void> open_sealed(const SegmentRecord& record);
+  Result<void> open_active(const SegmentRecord& record);
+  // Fails if the bytes after the last good frame are damage, not a torn tail.
+  Result<void> judge(const TailScan& scan) const;
+  Result<void> cut(const TailScan& scan);
+  static Result<void> write_again(File& file, Bytes bytes, const TailScan& scan);
+  // Makes the names of files durable before new entries depend on them. After a kill, the
+  // manifest's name may exist only in the page cache. If the previous process stopped because a
+  // sync of the directory failed, a later sync does not write the name again; only another rename
+  // does.
+  Result<void> settle_names(const Manifest& manifest);
+  Result<void> remove_debris(const Manifest& manifest);
+
+  Directory& directory_;
+  const SegmentedLogOptions& options_;
+  const LogEvidence& evidence_;
+  std::unique_ptr<SegmentedLog> log_;
+  RecoveryReport report_;
+  SegmentRecord active_;
+  std::string active_path_;
+};
 
 Result<SegmentedLog::Opened> SegmentedLog::open(Directory& directory,
                                                 const SegmentedLogOptions& options,
@@ -56,7 +95,7 @@ Result<SegmentedLog::Opened> LogRecovery::run() {
   log_ =
       std::unique_ptr<SegmentedLog>(new SegmentedLog(directory_, options_, std::move(loaded.file)));
   log_->truncation_ = manifest.truncation;
-  log_->next_segment_ = manifest.next_segment;
+  log_->spares_.skip_to(manifest.next_segment);
   TRY(open_segments(manifest));
   TRY(settle_names(manifest));
   return SegmentedLog::Opened{.log = std::move(log_), .report = std::move(report_)};
@@ -74,7 +113,7 @@ Result<void> LogRecovery::check_identity(const Manifest& manifest) const {
 
 Result<void> LogRecovery::open_segments(const Manifest& manifest) {
   for (const SegmentRecord& record : manifest.segments) {
-    log_->next_segment_ = std::max(log_->next_segment_, SegmentId(record.id.value() + 1));
+    log_->spares_.skip_to(SegmentId(record.id.value() + 1));
     const bool active = &record == &manifest.segments.back();
     if (record.sealed == active) {
       return fail(Errc::kCorrupt, fmt::format("{}/{}: segment {:016x} is in the wrong state",
@@ -93,7 +132,7 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                                               "long",
                                               directory_.path(), name, size, record.file_bytes));
     }
-    log_->segments_.push_back(
+    log_->contents_.segments.push_back(
         std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file)));
     TRY(active ? open_active(record) : open_sealed(record));
   }
@@ -130,7 +169,7 @@ Result<void> LogRecovery::check_header(const Segment& segment) const {
 }
 
 Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
-  const SegmentPtr& segment = log_->segments_.back();
+  const SegmentPtr& segment = log_->contents_.active();
   TRY(check_header(*segment));
   TRY_ASSIGN(index, segment->load_index());
   segment->seal(record, index);
@@ -139,7 +178,7 @@ Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
 }
 
 Result<void> LogRecovery::open_active(const SegmentRecord& record) {
-  const SegmentPtr& segment = log_->segments_.back();
+  const SegmentPtr& segment = log_->contents_.active();
   active_ = record;
   active_path_ = segment->path();
   TRY(check_header(*segment));
@@ -154,10 +193,10 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
   TRY(judge(scan));
   if (scan.torn()) TRY(cut(scan));
   const std::uint64_t end = scan.end;
-  log_->mark_ = scan.mark;
-  log_->durable_ = scan.mark.id.index;
+  log_->contents_.mark = scan.mark;
+  log_->contents_.durable = scan.mark.id.index;
   log_->marked_end_ = scan.marked_end;
-  log_->active_index_ = std::move(scan.index);
+  log_->contents_.active_index = std::move(scan.index);
   if (!decode_segment_header(Bytes(bytes).first(kBlockBytes))) {
     const AlignedBuffer header = encode_segment_header({.group = options_.group,
                                                         .incarnation = options_.incarnation,
@@ -223,16 +262,16 @@ Result<void> LogRecovery::cut(const TailScan& scan) {
   // Overwrite the tail with zeros, so that no old frame can be mistaken for one of the entries that
   // will follow.
   TRY_ASSIGN(file, directory_.open(segment_file_name(active_.id), OpenMode::kReadWrite));
-  const std::vector<std::byte> zeros(kZeroBytes);
-  for (std::uint64_t at = scan.end; at < scan.content_end; at += kZeroBytes) {
-    const std::size_t count = std::min<std::uint64_t>(kZeroBytes, scan.content_end - at);
+  const std::vector<std::byte> zeros(kCutBytes);
+  for (std::uint64_t at = scan.end; at < scan.content_end; at += kCutBytes) {
+    const std::size_t count = std::min<std::uint64_t>(kCutBytes, scan.content_end - at);
     TRY(file->write_at(at, Bytes(zeros).first(count)));
   }
   return file->sync();
 }
 
 Result<void> LogRecovery::settle_names(const Manifest& manifest) {
-  const auto name_again = [this] { return log_->manifest_->edit([](Manifest&) {}); };
+  const auto name_again = [this] { return log_->files_.manifest->edit([](Manifest&) {}); };
   const auto is_full = [](const Result<void>& named) {
     return !named && named.error().code() == Errc::kNoSpace;
   };
@@ -261,7 +300,7 @@ Result<void> LogRecovery::remove_debris(const Manifest& manifest) {
     // Numbers of removed files are not used again.
     if (segment) {
       const auto number = std::strtoull(name.c_str(), nullptr, 16);
-      log_->next_segment_ = std::max(log_->next_segment_, SegmentId(number + 1));
+      log_->spares_.skip_to(SegmentId(number + 1));
     }
     // The log that was open before may remove its last files at this moment.
     const auto removed = directory_.remove(name);

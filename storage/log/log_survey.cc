@@ -24,8 +24,8 @@
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/log/segment_frames.h"
 #include "storage/log/segmented_log.h"
-#include "storage/log/tail_scan.h"
 
 namespace lignum::storage {
 
@@ -37,10 +37,10 @@ namespace {
 constexpr std::size_t kRefusedInRowMax = 32;
 constexpr std::size_t kRefusedStep = std::size_t{1} << 20;
 
-// Walks the frames of one segment and skips bad ones.
-class FrameWalk {
+// Collects the sound frames of one segment, and skips bad ones.
+class SoundFrames {
  public:
-  FrameWalk(SurveyedSegment& out, Bytes bytes, const SegmentedLogOptions& options)
+  SoundFrames(SurveyedSegment& out, Bytes bytes, const SegmentedLogOptions& options)
       : out_(out), bytes_(bytes), options_(options), mark_(out.record.before) {}
 
   void walk_sealed() {
@@ -82,68 +82,36 @@ class FrameWalk {
  private:
   // Takes the frame at at_. Returns false if there is no valid frame of this log.
   bool take(std::uint64_t end) {
-    if (bytes_.size() - at_ < kEnvelopeBytes ||
-        load_le<std::uint32_t>(bytes_, at_) != kFrameMagic) {
-      return false;
-    }
-    const auto frame = decode_frame(bytes_.subspan(at_), out_.record.id, at_);
-    if (!frame || frame->bytes > end - at_) return false;
-    if (frame->envelope.node != options_.node) {
+    const auto found = frames().at(at_, end);
+    if (!found) return false;
+    if (found->frame.envelope.node != options_.node) {
       foreign_ = true;
       return false;
     }
-    if (group_of(*frame) != options_.incarnation) return false;
-    auto sound = sound_frame(*frame);
-    if (!sound) return false;
-    const bool next = sound->first == mark_.id.index.next();
-    if (sound->first <= mark_.id.index || (next && sound->chain_before != mark_.chain) ||
-        (!next && !passed_over_)) {
-      return false;
-    }
-    sound->location = {.position = static_cast<std::uint32_t>(at_),
-                       .bytes = static_cast<std::uint32_t>(frame->bytes)};
-    if (sound->kind == SoundFrame::Kind::kPlace) {
-      // If entries before it are missing, the marker gives the chain value that they must lead to.
-      if (!next)
-        mark_ = {.id = {.term = mark_.id.term, .index = Index(sound->first.value() - 1)},
-                 .chain = sound->chain_before,
-                 .append_time = mark_.append_time};
+    if (group_of(found->frame) != options_.incarnation || !found->intact()) return false;
+    const bool after_gap = passed_over_ && found->first > mark_.id.index.next();
+    if (!found->follows(mark_) && !after_gap) return false;
+    SoundFrame sound{.kind = SoundFrame::Kind::kPlace,
+                     .first = found->first,
+                     .chain_before = found->chain_before,
+                     .after = found->after.value_or(LogMark{}),
+                     .location = {.position = static_cast<std::uint32_t>(at_),
+                                  .bytes = static_cast<std::uint32_t>(found->frame.bytes)}};
+    if (found->after) {
+      sound.kind = found->entry() != nullptr ? SoundFrame::Kind::kEntry : SoundFrame::Kind::kSkip;
+      mark_ = sound.after;
     } else {
-      mark_ = sound->after;
+      // If entries before it are missing, the marker gives the chain value that they must lead to.
+      mark_.id.index = Index(sound.first.value() - 1);
+      mark_.chain = sound.chain_before;
     }
-    out_.frames.push_back(*sound);
-    at_ += frame->bytes;
+    out_.frames.push_back(sound);
+    at_ = found->end();
     passed_over_ = false;
     return true;
   }
 
-  [[nodiscard]] std::optional<SoundFrame> sound_frame(const Frame& frame) const {
-    if (const auto* header = std::get_if<EntryHeader>(&frame.body)) {
-      if (!payload_intact(*header,
-                          bytes_.subspan(at_ + frame.payload_at(), header->payload_bytes))) {
-        return std::nullopt;
-      }
-      return SoundFrame{.kind = SoundFrame::Kind::kEntry,
-                        .first = header->index,
-                        .chain_before = header->previous_chain,
-                        .after = mark_after(*header),
-                        .location = {}};
-    }
-    if (const auto* skip = std::get_if<Skip>(&frame.body)) {
-      return SoundFrame{
-          .kind = SoundFrame::Kind::kSkip,
-          .first = skip->first,
-          .chain_before = skip->chain_before,
-          .after = {.id = skip->last, .chain = skip->chain_after, .append_time = skip->append_time},
-          .location = {}};
-    }
-    const auto& marker = std::get<Marker>(frame.body);
-    return SoundFrame{.kind = SoundFrame::Kind::kPlace,
-                      .first = marker.last.next(),
-                      .chain_before = marker.chain,
-                      .after = {},
-                      .location = {}};
-  }
+  [[nodiscard]] SegmentFrames frames() const { return {.file = bytes_, .segment = out_.record.id}; }
 
   // Skips entries that are proven to have been flushed. The next good frame may itself be part of a
   // torn write, so it is used only if all entries missing before it are proven. Otherwise changes
@@ -163,11 +131,8 @@ class FrameWalk {
   void pass_over(std::uint64_t end, const std::string& what) {
     miss(at_, what);
     passed_over_ = true;
-    at_ += kFrameAlignment;
-    while (at_ < end && !take(end)) {
-      passed_over_ = true;
-      at_ += kFrameAlignment;
-    }
+    at_ = frames().next(at_, end);
+    while (at_ < end && !take(end)) at_ = frames().next(at_, end);
   }
 
   SurveyedSegment& out_;
@@ -182,7 +147,7 @@ class FrameWalk {
 
 // If the header is unreadable, the frames still name the segment. Returns false if the header names
 // another one.
-bool check_header(FrameWalk& walk, SegmentId segment, Bytes bytes,
+bool check_header(SoundFrames& walk, SegmentId segment, Bytes bytes,
                   const SegmentedLogOptions& options) {
   if (bytes.size() < kBlockBytes) return true;
   const auto header = decode_segment_header(bytes.first(kBlockBytes));
@@ -232,7 +197,7 @@ Result<std::vector<std::byte>> read_segment(const SegmentOwner& owner, SurveyedS
 }
 
 void survey_sealed(SurveyedSegment& out, Bytes bytes, const SegmentedLogOptions& options) {
-  FrameWalk walk(out, bytes, options);
+  SoundFrames walk(out, bytes, options);
   (void)check_header(walk, out.record.id, bytes, options);
   if (bytes.size() < out.record.file_bytes) walk.miss(bytes.size(), "the file ends here");
   walk.walk_sealed();
@@ -243,7 +208,7 @@ void survey_sealed(SurveyedSegment& out, Bytes bytes, const SegmentedLogOptions&
 
 void survey_active(SurveyedSegment& out, Bytes bytes, const SegmentedLogOptions& options,
                    const LogEvidence& evidence) {
-  FrameWalk walk(out, bytes, options);
+  SoundFrames walk(out, bytes, options);
   if (bytes.size() < out.record.file_bytes) {
     walk.miss(bytes.size(), "the file ends here");
     out.open_ended = true;

@@ -8,17 +8,26 @@
 #include <functional>
 #include <memory>
 #include <utility>
+#include <vector>
 
+#include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "storage/format/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/log.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment.h"
 
 namespace lignum::storage {
 
 namespace {
 
 constexpr std::uint64_t kShareOfRest = 4;
+
+// The size of a segment that takes `needed` bytes of entries.
+std::size_t bytes_for(std::size_t needed) { return kFramesStart + needed + 2 * kSegmentReserve; }
 
 }  // namespace
 
@@ -146,6 +155,115 @@ Result<void> SegmentPreparation::finish() {
   TRY_ASSIGN(reader, directory_.open(plan_.file_name, OpenMode::kRead));
   reader_ = std::move(reader);
   return {};
+}
+
+// ---------------------------------------------------------------- the spare
+
+void LogFiles::discard(std::vector<SegmentPtr> segments) const {
+  if (segments.empty()) return;
+  options.background(
+      [&from = directory, removed = std::move(segments)]() -> Result<void> {
+        for (const SegmentPtr& segment : removed) remove_segment_file(from, segment);
+        return {};
+      },
+      [](const Result<void>&) {});
+}
+
+SegmentId SpareSegments::take_id() {
+  return std::exchange(next_id_, SegmentId(next_id_.value() + 1));
+}
+
+Room SpareSegments::room(std::size_t needed, const Demand& demand) {
+  // In good time; where that failed, retry() comes before the segment is needed.
+  const bool soon = demand.available < demand.capacity / 2 && !error_;
+  if (!spare_ && (soon || demand.available < needed)) prepare(needed, demand);
+  if (buggify(Buggify::kStorageNotPrepared)) return Room::kPreparing;
+  if (demand.available >= needed) return Room::kReady;
+  if (spare_ && spare_->bytes < bytes_for(needed)) {
+    release();
+    prepare(needed, demand);
+  }
+  if (spare_) return Room::kReady;
+  // A copy: it may end at once.
+  if (const auto preparation = preparing_) preparation->hurry();
+  if (spare_) return Room::kReady;
+  if (!error_) return Room::kPreparing;
+  return error_->code() == Errc::kNoSpace ? Room::kNoSpace : Room::kFailed;
+}
+
+void SpareSegments::release() {
+  if (!spare_) return;
+  // What cannot be removed now is debris at the next boot.
+  files_.options.background(
+      [&directory = files_.directory, name = segment_file_name(spare_->id)]() -> Result<void> {
+        return directory.remove(name);
+      },
+      [](const Result<void>&) {});
+  spare_.reset();
+}
+
+void SpareSegments::on_flush_taken() {
+  if (preparing_) preparing_->on_flush_taken();
+}
+
+void SpareSegments::on_flushed(const Demand& demand) {
+  if (const auto preparation = preparing_) {
+    preparation->on_flushed(demand.flush_bytes, demand.available, demand.flushing);
+  }
+}
+
+std::uint64_t SpareSegments::steps() const {
+  return steps_before_ + (preparing_ ? preparing_->steps() : 0);
+}
+
+void SpareSegments::retry(const Demand& demand) {
+  if (error_ && !spare_) prepare(wanted_bytes_, demand);
+}
+
+// It stays in its place, so that no other one is begun.
+void SpareSegments::stop() {
+  if (preparing_) preparing_->abandon();
+}
+
+void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
+  if (preparing_) return;
+  wanted_bytes_ = needed;
+  const SegmentedLogOptions& options = files_.options;
+  const SegmentId id = take_id();
+  const bool zeroed = demand.flush_bytes < options.reserve_from_bytes;
+  const std::size_t least =
+      std::max(options.segment_bytes_min, round_up_to_block(bytes_for(needed)));
+  const std::size_t grown =
+      std::min(std::max(demand.capacity, options.segment_bytes_min) * kSegmentGrowth,
+               options.segment_bytes_max);
+  preparing_ = std::make_shared<SegmentPreparation>(
+      files_.directory, files_.manifest, options.background,
+      SegmentPreparation::Plan{.id = id,
+                               .bytes = std::max(grown, least),
+                               .bytes_least = least,
+                               .blocks = zeroed ? SegmentPreparation::Blocks::kZeroed
+                                                : SegmentPreparation::Blocks::kReserved,
+                               .free_bytes_min = options.free_bytes_min,
+                               .file_name = segment_file_name(id)},
+      [this](const Result<void>& outcome) { prepared(outcome); });
+  const auto preparation = preparing_;
+  preparation->start(demand.flushing);
+}
+
+void SpareSegments::prepared(const Result<void>& outcome) {
+  const auto preparation = std::exchange(preparing_, nullptr);
+  steps_before_ += preparation->steps();
+  const bool failed_before = error_.has_value();
+  error_.reset();
+  if (outcome) {
+    spare_ = Spare{.id = preparation->plan().id,
+                   .bytes = preparation->plan().bytes,
+                   .writer = preparation->take_writer(),
+                   .reader = preparation->take_reader()};
+  } else {
+    error_ = outcome.error();
+  }
+  if (changed_ && (error_ || failed_before)) changed_();
 }
 
 }  // namespace lignum::storage

@@ -1,5 +1,71 @@
 #pragma once
 
+// The options of a SegmentedLog, and the segments that it prepares for later.
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/log.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment.h"
+
+namespace lignum::storage {
+
+// Runs `work` on a background thread, then `done` on the lane of the log.
+using BackgroundRunner = std::function<void(std::move_only_function<Result<void>()> work,
+                                            std::move_only_function<void(Result<void>)> done)>;
+
+// While one flush is out, a second one is taken once this much is staged, so that the disk need not
+// wait for the lane between two. With less it is better to wait: what comes meanwhile shares the
+// flush.
+inline constexpr std::size_t kEarlyFlushBytes = std::size_t{320} << 10;
+
+// While flushes are of this size, segments are prepared by reserving their blocks instead of
+// writing zeros: the first write to a reserved block costs a journal commit (90 us where this was
+// measured), which is less than writing every byte twice (docs/design/0002-segmented-log.md).
+inline constexpr std::size_t kReserveFromBytes = std::size_t{32} << 10;
+
+// Of the newest entries of a group, for readers that follow.
+inline constexpr std::size_t kTailCacheBytes = std::size_t{8} << 20;
+
+struct SegmentedLogOptions {
+  GroupId group;
+  GroupIncarnation incarnation;
+  NodeIncarnation node;
+  // Outlives the log.
+  BackgroundRunner background;
+  std::size_t segment_bytes_min = kSegmentBytesMin;
+  std::size_t segment_bytes_max = kSegmentBytesMax;
+  std::size_t tail_cache_bytes = kTailCacheBytes;
+  std::size_t early_flush_bytes = kEarlyFlushBytes;
+  std::size_t reserve_from_bytes = kReserveFromBytes;
+  // No segment is prepared unless this much would stay free beside it.
+  std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
+
+  [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
+};
+
+// The directory of a log and its options: what all its parts work with.
+struct LogFiles {
+  Directory& directory;
+  const SegmentedLogOptions options;
+  const std::shared_ptr<ManifestFile> manifest;
+
+  // Removes the files of segments that the log holds no more, in the background.
+  void discard(std::vector<SegmentPtr> segments) const;
+};
+
 // The making of the segment that a log rolls into next, in the background.
 //
 // Its file is made, filled with zeros and synced, and the directory is synced; so that later writes
@@ -10,24 +76,6 @@
 // and large ones when the segment is waited for.
 //
 // Owned by a log and called on its lane; the work runs on whatever thread the runner has.
-
-#include <cstddef>
-#include <cstdint>
-#include <functional>
-#include <memory>
-#include <string>
-
-#include "raft/base/error.h"
-#include "raft/base/types.h"
-#include "storage/format/file.h"
-#include "storage/log/manifest.h"
-
-namespace lignum::storage {
-
-// Runs `work` on a background thread, then `done` on the lane of the log.
-using BackgroundRunner = std::function<void(std::move_only_function<Result<void>()> work,
-                                            std::move_only_function<void(Result<void>)> done)>;
-
 class SegmentPreparation final : public std::enable_shared_from_this<SegmentPreparation> {
  public:
   enum class Blocks : std::uint8_t {
@@ -100,6 +148,75 @@ class SegmentPreparation final : public std::enable_shared_from_this<SegmentPrep
   bool finishing_ = false;
   bool hurried_ = false;
   bool flushing_ = false;
+};
+
+// The segment that a log rolls into next, and the numbers of all its new segments. There is at most
+// one spare, ready or being prepared.
+//
+// A part of SegmentedLog; used only on its lane. `files` must outlive it.
+class SpareSegments {
+ public:
+  struct Spare {
+    SegmentId id;
+    std::size_t bytes = 0;
+    std::shared_ptr<File> writer;
+    // None: it is opened for each read.
+    std::unique_ptr<File> reader;
+  };
+  // The active segment and its flushes. They decide how large a spare is, and how it is made.
+  struct Demand {
+    std::size_t capacity = 0;
+    // Bytes that entries may still take in it.
+    std::size_t available = 0;
+    // The size of recent flushes: a moving average.
+    std::size_t flush_bytes = 0;
+    bool flushing = false;
+  };
+
+  explicit SpareSegments(const LogFiles& files) : files_(files) {}
+  ~SpareSegments() { stop(); }
+  SpareSegments(const SpareSegments&) = delete;
+  SpareSegments& operator=(const SpareSegments&) = delete;
+
+  // Returns a number that no segment has had.
+  [[nodiscard]] SegmentId take_id();
+  [[nodiscard]] SegmentId next_id() const { return next_id_; }
+  // At a start: numbers below `id` have been used.
+  void skip_to(SegmentId id) { next_id_ = std::max(next_id_, id); }
+
+  // As Log::room(), for frames and their part of the footer of `needed` bytes.
+  [[nodiscard]] Room room(std::size_t needed, const Demand& demand);
+  [[nodiscard]] bool ready() const { return spare_.has_value(); }
+  [[nodiscard]] std::optional<Spare> take() { return std::exchange(spare_, std::nullopt); }
+  // Removes the spare that is ready.
+  void release();
+
+  // Zeros are written between flushes.
+  void on_flush_taken();
+  void on_flushed(const Demand& demand);
+
+  // As Log::prepare_error(), preparation_steps(), retry_preparation(), on_preparation() and
+  // stop_preparing().
+  [[nodiscard]] const std::optional<Error>& error() const { return error_; }
+  [[nodiscard]] std::uint64_t steps() const;
+  void retry(const Demand& demand);
+  void on_change(std::function<void()> changed) { changed_ = std::move(changed); }
+  void stop();
+
+ private:
+  void prepare(std::size_t needed, const Demand& demand);
+  void prepared(const Result<void>& outcome);
+
+  const LogFiles& files_;
+  SegmentId next_id_;
+  std::optional<Spare> spare_;
+  std::shared_ptr<SegmentPreparation> preparing_;
+  std::optional<Error> error_;
+  // Of the preparations that are over.
+  std::uint64_t steps_before_ = 0;
+  // What the segment that is, or was, prepared last has to hold at least.
+  std::size_t wanted_bytes_ = 0;
+  std::function<void()> changed_;
 };
 
 }  // namespace lignum::storage

@@ -3,13 +3,17 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <utility>
+#include <variant>
 
 #include "raft/base/check.h"
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/file.h"
+#include "storage/log/manifest.h"
 
 namespace lignum::storage {
 
@@ -62,6 +66,37 @@ BlockWrite SegmentWriter::take() {
 
 void SegmentWriter::give_back(AlignedBuffer buffer) {
   if (buffer.size() <= kSpareBytesMax && buffer.size() > spare_.size()) spare_ = std::move(buffer);
+}
+
+Result<void> LogFlush::run_step(Step& step) {
+  if (auto* write = std::get_if<BlockWrite>(&step)) {
+    return write->file->write_at(write->position, write->buffer.bytes().first(write->bytes));
+  }
+  if (auto* sync = std::get_if<SyncFile>(&step)) return sync->file->sync();
+  if (auto* change = std::get_if<std::function<void(Manifest&)>>(&step)) {
+    return manifest_->edit(*change);
+  }
+  if (auto* removal = std::get_if<RemoveFile>(&step)) {
+    remove_segment_file(directory_, removal->segment);
+    return {};
+  }
+  return directory_.sync();
+}
+
+Result<void> LogFlush::run() {
+  for (; next_ < steps_.size(); ++next_) TRY(run_step(steps_[next_]));
+  return {};
+}
+
+AlignedBuffer LogFlush::take_buffer() {
+  AlignedBuffer largest;
+  for (Step& step : steps_) {
+    auto* write = std::get_if<BlockWrite>(&step);
+    if (write != nullptr && write->buffer.size() > largest.size()) {
+      largest = std::move(write->buffer);
+    }
+  }
+  return largest;
 }
 
 }  // namespace lignum::storage

@@ -24,7 +24,6 @@
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
-#include "storage/log/log_flush.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
@@ -102,29 +101,12 @@ class LateFile final : public File {
 
 }  // namespace
 
-Result<SegmentedLog::SegmentFiles> SegmentedLog::open_segment_files(Directory& directory,
-                                                                    SegmentId id) {
-  const std::string name = segment_file_name(id);
-  TRY_ASSIGN(writer, directory.open(name, OpenMode::kWriteSynced));
-  TRY_ASSIGN(reader, directory.open(name, OpenMode::kRead));
-  return SegmentFiles{.writer = std::move(writer), .reader = std::move(reader)};
-}
-
 SegmentedLog::SegmentedLog(Directory& directory, const SegmentedLogOptions& options,
                            std::unique_ptr<ManifestFile> manifest)
-    : directory_(directory),
-      options_(options),
-      manifest_(std::move(manifest)),
-      cache_(options.tail_cache_bytes) {}
-
-SegmentedLog::~SegmentedLog() {
-  if (preparing_) preparing_->abandon();
-}
-
-// It stays in its place, so that no other one is begun.
-void SegmentedLog::stop_preparing() {
-  if (preparing_) preparing_->abandon();
-}
+    : files_{.directory = directory, .options = options, .manifest = std::move(manifest)},
+      contents_(options.tail_cache_bytes),
+      spares_(files_),
+      cleaner_(files_, contents_, spares_) {}
 
 Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOptions& options) {
   const SegmentRecord record{.id = SegmentId(1),
@@ -151,35 +133,21 @@ Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOption
   return {};
 }
 
-std::size_t SegmentedLog::least_segment_bytes(std::size_t needed) const {
-  return std::max(options_.segment_bytes_min,
-                  round_up_to_block(kFramesStart + needed + 2 * kSegmentReserve));
-}
-
 std::size_t SegmentedLog::active_room(std::size_t reserve) const {
-  const std::size_t used = writer_->end() + active_index_.encoded_bytes() + kBlockBytes + reserve;
+  const std::size_t used =
+      writer_->end() + contents_.active_index.encoded_bytes() + kBlockBytes + reserve;
   return used < capacity_ ? capacity_ - used : 0;
 }
 
+SpareSegments::Demand SegmentedLog::demand() const {
+  return {.capacity = capacity_,
+          .available = active_room(kSegmentReserve),
+          .flush_bytes = flush_bytes_,
+          .flushing = flushes_out_ != 0};
+}
+
 Room SegmentedLog::room(std::size_t bytes) {
-  const std::size_t needed = bytes + kEntryOverhead;
-  const std::size_t available = active_room(kSegmentReserve);
-  // In good time; where that failed, retry_preparation() comes before the segment is needed.
-  const bool soon = available < capacity_ / 2 && !prepare_error_;
-  if (!spare_ && !preparing_ && (soon || available < needed)) prepare_spare(needed);
-  if (buggify(Buggify::kStorageNotPrepared)) return Room::kPreparing;
-  if (available >= needed) return Room::kReady;
-  if (spare_ && spare_->bytes < kFramesStart + needed + 2 * kSegmentReserve) {
-    // Too small for this batch.
-    release_spare();
-    prepare_spare(needed);
-  }
-  if (spare_) return Room::kReady;
-  // A copy: it may end at once.
-  if (const auto preparation = preparing_) preparation->hurry();
-  if (spare_) return Room::kReady;
-  if (!prepare_error_) return Room::kPreparing;
-  return prepare_error_->code() == Errc::kNoSpace ? Room::kNoSpace : Room::kFailed;
+  return spares_.room(bytes + kEntryOverhead, demand());
 }
 
 Room SegmentedLog::upkeep_room(std::size_t bytes) {
@@ -189,85 +157,17 @@ Room SegmentedLog::upkeep_room(std::size_t bytes) {
   return active_room(kSegmentReserve / 2) >= bytes + kEntryOverhead ? Room::kReady : usual;
 }
 
-std::uint64_t SegmentedLog::preparation_steps() const {
-  return steps_before_ + (preparing_ ? preparing_->steps() : 0);
-}
-
-void SegmentedLog::retry_preparation() {
-  if (prepare_error_ && !spare_) prepare_spare(wanted_bytes_);
-}
-
-void SegmentedLog::release_spare() {
-  if (!spare_) return;
-  // What cannot be removed now is debris at the next boot.
-  options_.background(
-      [&directory = directory_, name = segment_file_name(spare_->id)]() -> Result<void> {
-        return directory.remove(name);
-      },
-      [](const Result<void>&) {});
-  spare_.reset();
-}
-
-void SegmentedLog::discard(std::vector<SegmentPtr> segments) {
-  if (segments.empty()) return;
-  options_.background(
-      [&directory = directory_, removed = std::move(segments)]() -> Result<void> {
-        for (const SegmentPtr& segment : removed) remove_segment_file(directory, segment);
-        return {};
-      },
-      [](const Result<void>&) {});
-}
-
-void SegmentedLog::prepare_spare(std::size_t bytes) {
-  if (preparing_) return;
-  wanted_bytes_ = bytes;
-  const SegmentId id = next_segment_;
-  next_segment_ = SegmentId(next_segment_.value() + 1);
-  const bool zeroed = flush_bytes_ < options_.reserve_from_bytes;
-  const std::size_t least = least_segment_bytes(bytes);
-  const std::size_t grown = std::min(
-      std::max(capacity_, options_.segment_bytes_min) * kSegmentGrowth, options_.segment_bytes_max);
-  preparing_ = std::make_shared<SegmentPreparation>(
-      directory_, manifest_, options_.background,
-      SegmentPreparation::Plan{.id = id,
-                               .bytes = std::max(grown, least),
-                               .bytes_least = least,
-                               .blocks = zeroed ? SegmentPreparation::Blocks::kZeroed
-                                                : SegmentPreparation::Blocks::kReserved,
-                               .free_bytes_min = options_.free_bytes_min,
-                               .file_name = segment_file_name(id)},
-      [this](const Result<void>& outcome) { prepared(outcome); });
-  const auto preparation = preparing_;
-  preparation->start(flushes_out_ != 0);
-}
-
-void SegmentedLog::prepared(const Result<void>& outcome) {
-  const auto preparation = std::exchange(preparing_, nullptr);
-  steps_before_ += preparation->steps();
-  const bool failed_before = prepare_error_.has_value();
-  prepare_error_.reset();
-  if (outcome) {
-    spare_ = Spare{
-        .id = preparation->plan().id,
-        .bytes = preparation->plan().bytes,
-        .files = {.writer = preparation->take_writer(), .reader = preparation->take_reader()}};
-  } else {
-    prepare_error_ = outcome.error();
-  }
-  if (preparation_changed_ && (prepare_error_ || failed_before)) preparation_changed_();
-}
-
 Envelope SegmentedLog::envelope(FrameKind kind) const {
   return {.kind = kind,
-          .node = options_.node,
-          .segment = segments_.back()->id(),
+          .node = files_.options.node,
+          .segment = contents_.active()->id(),
           .position = writer_->end(),
           .truncation = truncation_,
           .flushed = flushed_end_};
 }
 
 bool SegmentedLog::fits(std::size_t frame) const {
-  return writer_->end() + frame + active_index_.encoded_bytes() + kFooterBytesPerEntry +
+  return writer_->end() + frame + contents_.active_index.encoded_bytes() + kFooterBytesPerEntry +
              kBlockBytes <=
          capacity_;
 }
@@ -277,24 +177,23 @@ void SegmentedLog::append(std::span<const Entry> entries) {
 }
 
 void SegmentedLog::append_one(const Entry& entry) {
-  CHECK(entry.header.index == mark_.id.index.next());
-  CHECK(entry.header.previous_chain == mark_.chain);
-  CHECK(entry.header.term >= mark_.id.term);
+  CHECK(entry.header.index == contents_.mark.id.index.next());
+  CHECK(entry.header.previous_chain == contents_.mark.chain);
+  CHECK(entry.header.term >= contents_.mark.id.term);
   const std::size_t frame = frame_bytes(kEntryHeaderBytes, entry.payload.size());
   // Ordinary entries leave the reserve to those that must not fail.
   const bool small = frame <= kSmallEntryBytes;
   const bool roomy = active_room(kSegmentReserve) >= frame + kFooterBytesPerEntry;
-  const bool early = spare_ && writer_->end() > kFramesStart && buggify(Buggify::kStorageEarlyRoll);
-  if (early || (!roomy && (spare_ || !small || !fits(frame)))) roll();
+  const bool early =
+      spares_.ready() && writer_->end() > kFramesStart && buggify(Buggify::kStorageEarlyRoll);
+  if (early || (!roomy && (spares_.ready() || !small || !fits(frame)))) roll();
   const std::uint64_t position = writer_->end();
   encode_entry(envelope(FrameKind::kEntry), entry, writer_->room(frame));
   writer_->advance(frame);
-  active_index_.add(entry.header, static_cast<std::uint32_t>(position),
-                    static_cast<std::uint32_t>(frame));
-  if (entry.header.kind == EntryKind::kBatch) cache_.add(entry);
-  mark_ = {.id = entry.header.id(),
-           .chain = chain_after(entry.header),
-           .append_time = entry.header.append_time};
+  contents_.active_index.add(entry.header, static_cast<std::uint32_t>(position),
+                             static_cast<std::uint32_t>(frame));
+  if (entry.header.kind == EntryKind::kBatch) contents_.cache.add(entry);
+  contents_.mark = mark_after(entry.header);
 }
 
 void SegmentedLog::roll() {
@@ -307,13 +206,13 @@ void SegmentedLog::roll() {
 }
 
 SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
-  if (staged_ == nullptr) staged_ = std::make_unique<Flush>(directory_, manifest_);
-  const SegmentPtr sealed = segments_.back();
+  if (staged_ == nullptr) staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest);
+  const SegmentPtr sealed = contents_.active();
   SegmentRecord record = sealed->record();
-  auto index = std::make_shared<const SegmentIndex>(std::exchange(active_index_, {}));
-  const std::vector<std::byte> footer = index->encode(options_.incarnation, record.id);
+  auto index = std::make_shared<const SegmentIndex>(std::exchange(contents_.active_index, {}));
+  const std::vector<std::byte> footer = index->encode(files_.options.incarnation, record.id);
   record.sealed = true;
-  record.after = mark_;
+  record.after = contents_.mark;
   record.frames_end = frames_end;
   record.cut = frames_end < writer_->end();
   record.footer_at = round_up_to_block(writer_->end());
@@ -333,44 +232,46 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
   return record;
 }
 
-SegmentedLog::Spare SegmentedLog::unprepared_segment() {
+SpareSegments::Spare SegmentedLog::unprepared_segment() {
   // Only what the node itself must write comes here while no segment could be prepared: it lives
   // on the space that preparations leave free.
-  Spare made{.id = next_segment_, .bytes = options_.segment_bytes_min, .files = {}};
-  next_segment_ = SegmentId(next_segment_.value() + 1);
-  made.files.writer = std::make_shared<LateFile>(directory_, segment_file_name(made.id));
-  staged_->write({.file = made.files.writer,
+  SpareSegments::Spare made{.id = spares_.take_id(), .bytes = files_.options.segment_bytes_min};
+  made.writer = std::make_shared<LateFile>(files_.directory, segment_file_name(made.id));
+  staged_->write({.file = made.writer,
                   .position = 0,
                   .buffer = AlignedBuffer(made.bytes),
                   .bytes = made.bytes});
   // Before the manifest lists it.
-  staged_->sync(made.files.writer);
+  staged_->sync(made.writer);
   staged_->sync_directory();
   return made;
 }
 
 void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {
-  Spare spare = spare_ ? std::move(*spare_) : unprepared_segment();
-  spare_.reset();
-  const SegmentRecord next{.id = spare.id, .before = mark_, .file_bytes = spare.bytes};
-  capacity_ = spare.bytes;
-  staged_->edit([change = std::move(change), next, upcoming = next_segment_](Manifest& manifest) {
-    change(manifest);
-    manifest.segments.push_back(next);
-    manifest.next_segment = std::max(manifest.next_segment, upcoming);
-  });
-  AlignedBuffer header = encode_segment_header({.group = options_.group,
-                                                .incarnation = options_.incarnation,
+  std::optional<SpareSegments::Spare> ready = spares_.take();
+  SpareSegments::Spare spare = ready ? *std::move(ready) : unprepared_segment();
+  const SegmentRecord next{.id = spare.id, .before = contents_.mark, .file_bytes = spare.bytes};
+  staged_->edit(
+      [change = std::move(change), next, upcoming = spares_.next_id()](Manifest& manifest) {
+        change(manifest);
+        manifest.segments.push_back(next);
+        manifest.next_segment = std::max(manifest.next_segment, upcoming);
+      });
+  AlignedBuffer header = encode_segment_header({.group = files_.options.group,
+                                                .incarnation = files_.options.incarnation,
                                                 .segment = next.id,
-                                                .node = options_.node});
-  staged_->write({.file = spare.files.writer,
-                  .position = 0,
-                  .buffer = std::move(header),
-                  .bytes = kBlockBytes});
-  staged_->sync(spare.files.writer);
-  segments_.push_back(
-      std::make_shared<Segment>(options_.owner(), next, directory_, std::move(spare.files.reader)));
-  writer_ = std::make_unique<SegmentWriter>(std::move(spare.files.writer), kFramesStart, Bytes());
+                                                .node = files_.options.node});
+  staged_->write(
+      {.file = spare.writer, .position = 0, .buffer = std::move(header), .bytes = kBlockBytes});
+  staged_->sync(spare.writer);
+  activate(next, std::move(spare));
+}
+
+void SegmentedLog::activate(const SegmentRecord& record, SpareSegments::Spare files) {
+  contents_.segments.push_back(std::make_shared<Segment>(
+      files_.options.owner(), record, files_.directory, std::move(files.reader)));
+  writer_ = std::make_unique<SegmentWriter>(std::move(files.writer), kFramesStart, Bytes());
+  capacity_ = record.file_bytes;
   flushed_end_ = kFramesStart;
   marked_end_ = 0;
 }
@@ -378,36 +279,34 @@ void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {
 std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
   if (staged_ == nullptr && !writer_->dirty()) return nullptr;
   if (flushes_out_ == kFlushesOutMax) return nullptr;
-  const bool early =
-      writer_->pending() >= options_.early_flush_bytes || buggify(Buggify::kStorageEarlyFlush);
+  const bool early = writer_->pending() >= files_.options.early_flush_bytes ||
+                     buggify(Buggify::kStorageEarlyFlush);
   if (flushes_out_ != 0 && !early) return nullptr;
-  auto job =
-      staged_ != nullptr ? std::move(staged_) : std::make_unique<Flush>(directory_, manifest_);
+  auto job = staged_ != nullptr ? std::move(staged_)
+                                : std::make_unique<LogFlush>(files_.directory, files_.manifest);
   flush_bytes_ += writer_->pending() / kFlushAverage;
   flush_bytes_ -= flush_bytes_ / kFlushAverage;
   if (writer_->dirty()) {
     job->write(writer_->take());
     if (!mutant(Mutant::kLogNotSynced)) job->sync(writer_->file());
   }
-  job->durable = mark_.id.index;
-  job->active = segments_.back()->id();
+  job->durable = contents_.mark.id.index;
+  job->active = contents_.active()->id();
   job->flushed_end = writer_->end();
   ++flushes_out_;
-  if (preparing_) preparing_->on_flush_taken();
+  spares_.on_flush_taken();
   return job;
 }
 
 void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
   CHECK(flushes_out_ != 0);
   --flushes_out_;
-  auto& flush = dynamic_cast<Flush&>(*job);
-  durable_ = flush.durable;
-  if (flush.active == segments_.back()->id()) flushed_end_ = flush.flushed_end;
+  auto& flush = dynamic_cast<LogFlush&>(*job);
+  contents_.durable = flush.durable;
+  if (flush.active == contents_.active()->id()) flushed_end_ = flush.flushed_end;
   for (const SegmentPtr& segment : flush.sealed) segment->release();
   writer_->give_back(flush.take_buffer());
-  if (const auto preparation = preparing_) {
-    preparation->on_flushed(flush_bytes_, active_room(kSegmentReserve), flushes_out_ != 0);
-  }
+  spares_.on_flushed(demand());
 }
 
 bool SegmentedLog::stage_marker() {
@@ -416,7 +315,9 @@ bool SegmentedLog::stage_marker() {
   if (buggify(Buggify::kStorageMarkerDelayed)) return false;
   if (writer_->end() == marked_end_ || writer_->end() == kFramesStart || !fits(frame)) return false;
   encode_marker(envelope(FrameKind::kMarker),
-                {.group = options_.incarnation, .last = mark_.id.index, .chain = mark_.chain},
+                {.group = files_.options.incarnation,
+                 .last = contents_.mark.id.index,
+                 .chain = contents_.mark.chain},
                 writer_->room(frame));
   writer_->advance(frame);
   writer_->drop_spare();

@@ -33,9 +33,7 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -48,47 +46,17 @@
 #include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/kept_entries.h"
 #include "storage/log/log.h"
+#include "storage/log/log_cleaner.h"
 #include "storage/log/log_mark.h"
+#include "storage/log/log_reads.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
 #include "storage/log/segment_preparation.h"
 #include "storage/log/segment_writer.h"
-#include "storage/log/tail_cache.h"
 
 namespace lignum::storage {
-
-// While one flush is out, a second one is taken once this much is staged, so that the disk need not
-// wait for the lane between two. With less it is better to wait: what comes meanwhile shares the
-// flush.
-inline constexpr std::size_t kEarlyFlushBytes = std::size_t{320} << 10;
-
-// While flushes are of this size, segments are prepared by reserving their blocks instead of
-// writing zeros: the first write to a reserved block costs a journal commit (90 us where this was
-// measured), which is less than writing every byte twice (docs/design/0002-segmented-log.md).
-inline constexpr std::size_t kReserveFromBytes = std::size_t{32} << 10;
-
-// Of the newest entries of a group, for readers that follow.
-inline constexpr std::size_t kTailCacheBytes = std::size_t{8} << 20;
-
-struct SegmentedLogOptions {
-  GroupId group;
-  GroupIncarnation incarnation;
-  NodeIncarnation node;
-  // Outlives the log.
-  BackgroundRunner background;
-  std::size_t segment_bytes_min = kSegmentBytesMin;
-  std::size_t segment_bytes_max = kSegmentBytesMax;
-  std::size_t tail_cache_bytes = kTailCacheBytes;
-  std::size_t early_flush_bytes = kEarlyFlushBytes;
-  std::size_t reserve_from_bytes = kReserveFromBytes;
-  // No segment is prepared unless this much would stay free beside it.
-  std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
-
-  [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
-};
 
 // What something outside the log proves to have been flushed: recovery cuts nothing at or below it.
 struct LogEvidence {
@@ -117,6 +85,8 @@ struct RecoveryReport {
   std::uint64_t scanned_bytes = 0;
 };
 
+// Writes the log. Its other three tasks have classes of their own: LogContents finds entries,
+// SpareSegments prepares segments, and LogCleaner frees them.
 class SegmentedLog final : public Log {
  public:
   // Makes an empty log, durably, in an empty directory.
@@ -130,169 +100,132 @@ class SegmentedLog final : public Log {
   // changed and the group must not be served. `directory` outlives the log. Blocks; boot only.
   static Result<Opened> open(Directory& directory, const SegmentedLogOptions& options,
                              const LogEvidence& evidence = {});
-  ~SegmentedLog() override;
-
-  [[nodiscard]] Index first_index() const override;
-  [[nodiscard]] LogId last() const override { return mark_.id; }
-  [[nodiscard]] Hash128 last_chain() const override { return mark_.chain; }
-  [[nodiscard]] TimeUs last_append_time() const override { return mark_.append_time; }
-  [[nodiscard]] Index durable() const override { return durable_; }
+  // Writing.
   [[nodiscard]] Room room(std::size_t bytes) override;
   [[nodiscard]] Room upkeep_room(std::size_t bytes) override;
   void append(std::span<const Entry> entries) override;
-  [[nodiscard]] std::optional<Error> sync_error() const override { return directory_.sync_error(); }
-  [[nodiscard]] const std::optional<Error>& prepare_error() const override {
-    return prepare_error_;
-  }
-  [[nodiscard]] std::uint64_t preparation_steps() const override;
-  void retry_preparation() override;
-  void on_preparation(std::function<void()> changed) override {
-    preparation_changed_ = std::move(changed);
-  }
-  void stop_preparing() override;
-  // First index of the active segment.
-  [[nodiscard]] Index active_first_index() const {
-    return segments_.back()->record().before.id.index.next();
-  }
-  // Starts of shards that are remembered: none of a dropped shard for long after its last entry.
-  [[nodiscard]] std::size_t starts_known() const { return starts_.size() + imaged_starts_.size(); }
-  [[nodiscard]] Result<void> truncate_after(Index last_kept) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_flush() override;
   void complete_flush(std::unique_ptr<FlushJob> job) override;
   bool stage_marker() override;
-  [[nodiscard]] std::optional<LogId> id_at(Index index) const override;
-  [[nodiscard]] std::unique_ptr<ReadPlan> read(Index from, Index to,
-                                               std::size_t bytes_max) override;
-  [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
-                                                     const ShardReadOptions& options) override;
-  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const override;
-  [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const override;
-  [[nodiscard]] Index index_at(TimeUs time) const override;
-  void set_shard_start(ShardKey shard, Offset start, Index at) override;
-  void release_spare() override;
-  [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_image) override;
-  void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override;
-  [[nodiscard]] std::vector<LogMark> boundaries(std::size_t count_max) const override;
-  [[nodiscard]] MarkSearch find_mark(std::vector<LogMark> known) override;
-  [[nodiscard]] KeptRead read_kept(Index after, Index to, std::size_t bytes_max) override;
+  [[nodiscard]] std::optional<Error> sync_error() const override {
+    return files_.directory.sync_error();
+  }
+  // First index of the active segment.
+  [[nodiscard]] Index active_first_index() const {
+    return contents_.active()->record().before.id.index.next();
+  }
+
+  // Replacing the end of the log: log_replacement.cc.
+  [[nodiscard]] Result<void> truncate_after(Index last_kept) override;
   [[nodiscard]] std::unique_ptr<LogStage> begin_stage(const LogMark& after) override;
   void extend(LogStage& stage) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_restore(std::unique_ptr<LogStage> stage) override;
   void complete_restore(std::unique_ptr<FlushJob> job) override;
-  [[nodiscard]] Usage usage() const override;
-  [[nodiscard]] std::vector<ShardKey> shards() const override;
+
+  // Preparing.
+  [[nodiscard]] const std::optional<Error>& prepare_error() const override {
+    return spares_.error();
+  }
+  [[nodiscard]] std::uint64_t preparation_steps() const override { return spares_.steps(); }
+  void retry_preparation() override { spares_.retry(demand()); }
+  void on_preparation(std::function<void()> changed) override {
+    spares_.on_change(std::move(changed));
+  }
+  void stop_preparing() override { spares_.stop(); }
+  void release_spare() override { spares_.release(); }
+
+  // Reading.
+  [[nodiscard]] Index first_index() const override { return contents_.first_index(); }
+  [[nodiscard]] LogId last() const override { return contents_.mark.id; }
+  [[nodiscard]] Hash128 last_chain() const override { return contents_.mark.chain; }
+  [[nodiscard]] TimeUs last_append_time() const override { return contents_.mark.append_time; }
+  [[nodiscard]] Index durable() const override { return contents_.durable; }
+  [[nodiscard]] std::optional<LogId> id_at(Index index) const override {
+    return contents_.id_at(index);
+  }
+  [[nodiscard]] std::unique_ptr<ReadPlan> read(Index from, Index to,
+                                               std::size_t bytes_max) override {
+    return contents_.read(from, to, bytes_max);
+  }
+  [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
+                                                     const ShardReadOptions& options) override {
+    return contents_.read_shard(shard, options);
+  }
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const override {
+    return contents_.find_time(shard, time);
+  }
+  [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const override {
+    return contents_.append_time_at(shard, offset);
+  }
+  [[nodiscard]] Index index_at(TimeUs time) const override { return contents_.index_at(time); }
+  [[nodiscard]] std::vector<ShardKey> shards() const override { return contents_.shards(); }
+  [[nodiscard]] std::vector<LogMark> boundaries(std::size_t count_max) const override {
+    return contents_.boundaries(count_max);
+  }
+  [[nodiscard]] MarkSearch find_mark(std::vector<LogMark> known) override {
+    return contents_.find_mark(std::move(known));
+  }
+  [[nodiscard]] KeptRead read_kept(Index after, Index to, std::size_t bytes_max) override {
+    return contents_.read_kept(after, to, bytes_max);
+  }
+
+  // Cleaning.
+  void set_shard_start(ShardKey shard, Offset start, Index at) override {
+    cleaner_.set_shard_start(shard, start, at);
+  }
+  [[nodiscard]] std::unique_ptr<FlushJob> take_clean(Index durable_image) override {
+    return cleaner_.take_clean(durable_image);
+  }
+  void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override {
+    cleaner_.complete_clean(std::move(job), ok);
+  }
+  [[nodiscard]] Usage usage() const override { return cleaner_.usage(); }
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard,
-                                                               Offset offset) const override;
+                                                               Offset offset) const override {
+    return cleaner_.shard_bytes_below(shard, offset);
+  }
+  [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }
 
  private:
   friend class LogRecovery;
-  struct SegmentFiles {
-    std::shared_ptr<File> writer;
-    // None: it is opened for each read.
-    std::unique_ptr<File> reader;
-  };
-  // A prepared segment.
-  struct Spare {
-    SegmentId id;
-    std::size_t bytes = 0;
-    SegmentFiles files;
-  };
 
   SegmentedLog(Directory& directory, const SegmentedLogOptions& options,
                std::unique_ptr<ManifestFile> manifest);
 
-  // Removes the files of segments that the log holds no more.
-  void discard(std::vector<SegmentPtr> segments);
-  void prepare_spare(std::size_t bytes);
-  void prepared(const Result<void>& outcome);
-  [[nodiscard]] static Result<SegmentFiles> open_segment_files(Directory& directory, SegmentId id);
+  [[nodiscard]] SpareSegments::Demand demand() const;
   // One that the next flush makes, where none could be prepared.
-  [[nodiscard]] Spare unprepared_segment();
-  // Of a segment that takes `needed` bytes of entries.
-  [[nodiscard]] std::size_t least_segment_bytes(std::size_t needed) const;
+  [[nodiscard]] SpareSegments::Spare unprepared_segment();
   // Bytes that entries may still take in the active segment, `reserve` left aside.
   [[nodiscard]] std::size_t active_room(std::size_t reserve) const;
   [[nodiscard]] bool fits(std::size_t frame) const;
   void append_one(const Entry& entry);
+  [[nodiscard]] Envelope envelope(FrameKind kind) const;
   // Stages the sealing of the active segment as it stands and the switch to the spare.
   void roll();
   // Its two halves: the footer of the active segment, whose frames end at `frames_end`; and the
   // manifest, after `change`, then the header of the segment that goes on.
   [[nodiscard]] SegmentRecord seal_active(std::uint64_t frames_end);
   void begin_segment(std::function<void(Manifest&)> change);
-  // Where a segment is cut so that it ends with an entry it holds.
-  struct Cut {
-    LogMark mark;
-    std::uint64_t frames_end = 0;
-    // Of a sealed segment: its shorter self.
-    std::shared_ptr<SegmentIndex> index{};
-  };
-  // Everything that may fail; nothing has changed.
-  [[nodiscard]] static Result<Cut> cut_point(const Segment& segment, const SegmentIndex& index,
-                                             Index last_kept);
-  [[nodiscard]] Result<Cut> sealed_cut_point(const SegmentPtr& segment, Index last_kept) const;
-  // Each makes the segment the log's last and returns its record.
-  [[nodiscard]] SegmentRecord cut_sealed(SegmentPtr& segment, Cut cut);
-  [[nodiscard]] SegmentRecord cut_active(const Cut& cut);
-  [[nodiscard]] Envelope envelope(FrameKind kind) const;
-  [[nodiscard]] KeptSource kept_source() const;
-  using Starts = std::map<ShardKey, Offset>;
-  [[nodiscard]] std::uint64_t live_bytes(const Segment& segment, const Starts& starts) const;
-  // Those of which nothing is in the log any more. Whoever tells of one again does no harm.
-  void forget_dropped_shards();
-  // None where the footer cannot be read.
-  [[nodiscard]] std::optional<std::uint64_t> bytes_below(const Segment& segment, ShardKey shard,
-                                                         Offset offset) const;
-  [[nodiscard]] std::shared_ptr<const SegmentIndex> index_of(const SegmentPtr& segment) const;
+  // Makes a new, empty segment the one that is written to.
+  void activate(const SegmentRecord& record, SpareSegments::Spare files);
 
-  Directory& directory_;
-  const SegmentedLogOptions options_;
-  std::shared_ptr<ManifestFile> manifest_;
-  std::shared_ptr<FooterCache> footers_ = std::make_shared<FooterCache>();
+  const LogFiles files_;
+  LogContents contents_;
+  SpareSegments spares_;
+  LogCleaner cleaner_;
 
-  // In log order; the last one is active.
-  std::vector<SegmentPtr> segments_;
-  SegmentIndex active_index_;
   std::unique_ptr<SegmentWriter> writer_;
   // Frames and footer of the active segment fit in here without growing the file.
   std::size_t capacity_ = 0;
   // Of the active segment: known flushed, and end of the newest marker.
   std::uint64_t flushed_end_ = kFramesStart;
   std::uint64_t marked_end_ = 0;
-  LogMark mark_;
-  Index durable_;
   std::uint64_t truncation_ = 0;
-  SegmentId next_segment_;
-  TailCache cache_;
-
   // Staged operations that come before the writer's own bytes, in order.
-  class Flush;
-  std::unique_ptr<Flush> staged_;
+  std::unique_ptr<LogFlush> staged_;
   std::size_t flushes_out_ = 0;
   // Of late: a moving average.
   std::size_t flush_bytes_ = 0;
-
-  std::optional<Spare> spare_;
-  // The spare to come.
-  std::shared_ptr<SegmentPreparation> preparing_;
-  std::optional<Error> prepare_error_;
-  // Of the preparations that are over.
-  std::uint64_t steps_before_ = 0;
-  // What the segment that is, or was, prepared last has to hold at least.
-  std::size_t wanted_bytes_ = 0;
-  std::function<void()> preparation_changed_;
-  // What no reader needs any more: as far as was told; as the image says up to which the log was
-  // cleaned last; and what was told since, in the order of `at`.
-  Starts starts_;
-  Starts imaged_starts_;
-  struct ToldStart {
-    Index at;
-    ShardKey shard;
-    Offset start;
-  };
-  std::deque<ToldStart> told_starts_;
-  bool clean_out_ = false;
-  class Restore;
 };
 
 }  // namespace lignum::storage

@@ -15,7 +15,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/file.h"
-#include "storage/log/tail_scan.h"
+#include "storage/log/segment_frames.h"
 
 namespace lignum::storage {
 

@@ -17,8 +17,8 @@
 #include "storage/format/record_batch.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment_frames.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/tail_scan.h"
 #include "storage/scrub/scrub_report.h"
 
 namespace lignum::storage {
@@ -28,7 +28,7 @@ namespace {
 // Walks the frames of one segment from front to back and checks every checksum, chain value and
 // record batch. Continues after a damaged frame. One object for each walk; it keeps references to
 // its arguments.
-class FrameWalk {
+class FrameCheck {
  public:
   struct Segment {
     const SegmentRecord& record;
@@ -37,7 +37,7 @@ class FrameWalk {
     Bytes file;
   };
   // The ledger must be at the first frame.
-  FrameWalk(ScrubLedger& ledger, const Segment& segment)
+  FrameCheck(ScrubLedger& ledger, const Segment& segment)
       : ledger_(ledger), segment_(segment), mark_(segment.record.before) {}
 
   // Checks frames from the ledger's position up to `to`, or up to the end of a frame that crosses
@@ -54,11 +54,14 @@ class FrameWalk {
 
  private:
   void take_garbage(std::uint64_t to);
-  void take_entry(const Frame& frame, const EntryHeader& header);
-  void take_marker(const Frame& frame, const Marker& marker);
-  void take_skip(const Frame& frame, const Skip& skip);
+  // Each returns what the frame's bytes count as.
+  ByteUse check_entry(const FoundFrame& found, const EntryHeader& header);
+  ByteUse check_other(const FoundFrame& found);
   // Checks that the entry continues the log. Returns the problem, or an empty text.
-  [[nodiscard]] std::string broken_link(const EntryHeader& header) const;
+  [[nodiscard]] std::string broken_link(const FoundFrame& found) const;
+  [[nodiscard]] SegmentFrames frames() const {
+    return {.file = segment_.file, .segment = segment_.record.id};
+  }
   void damage(std::uint64_t bytes, std::string what);
   // Records the frame's bytes and checks the padding at its end.
   void use_frame(const Frame& frame, std::uint64_t content, ByteUse use);
@@ -95,32 +98,28 @@ std::string entry_name(const EntryHeader& header) {
                      (header.base_offset + header.record_count).value() - 1);
 }
 
-void FrameWalk::run(std::uint64_t to, std::uint64_t limit, const std::string& meaning) {
+void FrameCheck::run(std::uint64_t to, std::uint64_t limit, const std::string& meaning) {
   meaning_ = meaning;
   while (ledger_.position() < to) {
-    const std::uint64_t at = ledger_.position();
-    const auto frame = decode_frame(segment_.file.subspan(at), segment_.record.id, at);
-    if (!frame || frame->bytes > limit - at) {
+    const auto found = frames().at(ledger_.position(), limit);
+    if (!found) {
       take_garbage(to);
-    } else if (const auto* header = std::get_if<EntryHeader>(&frame->body)) {
-      take_entry(*frame, *header);
-    } else if (const auto* marker = std::get_if<Marker>(&frame->body)) {
-      take_marker(*frame, *marker);
-    } else {
-      take_skip(*frame, std::get<Skip>(frame->body));
+      continue;
     }
+    const Frame& frame = found->frame;
+    if (const EntryHeader* const header = found->entry()) {
+      use_frame(frame, frame.payload_at() + header->payload_bytes, check_entry(*found, *header));
+    } else {
+      use_frame(frame, frame.bytes, check_other(*found));
+    }
+    mark_ = found->after.value_or(mark_);
+    if (found->after) gap_ = false;
   }
 }
 
-void FrameWalk::take_garbage(std::uint64_t to) {
+void FrameCheck::take_garbage(std::uint64_t to) {
   const std::uint64_t begin = ledger_.position();
-  std::uint64_t end = begin + kFrameAlignment;
-  while (end < to && (to - end < sizeof(kFrameMagic) ||
-                      load_le<std::uint32_t>(segment_.file, end) != kFrameMagic ||
-                      !decode_frame(segment_.file.subspan(end), segment_.record.id, end))) {
-    end += kFrameAlignment;
-  }
-  end = std::min(end, to);
+  const std::uint64_t end = frames().next(begin, to);
   damage(end - begin, fmt::format("no frame checks here; entry {} should follow",
                                   mark_.id.index.next().value()));
   ledger_.use_until(end, ByteUse::kDamaged);
@@ -128,77 +127,59 @@ void FrameWalk::take_garbage(std::uint64_t to) {
   gap_ = true;
 }
 
-void FrameWalk::take_entry(const Frame& frame, const EntryHeader& header) {
+ByteUse FrameCheck::check_entry(const FoundFrame& found, const EntryHeader& header) {
   const SegmentRecord& record = segment_.record;
   if (record.sealed && !kept_ && header.index > record.after.id.index) kept_ = mark_;
-  ByteUse use = kept_ ? ByteUse::kCutOff : ByteUse::kEntries;
-  const Bytes payload =
-      segment_.file.subspan(ledger_.position() + frame.payload_at(), header.payload_bytes);
-  if (std::string link = broken_link(header); !link.empty()) {
-    damage(frame.bytes, std::move(link));
-    use = ByteUse::kDamaged;
-  } else if (!payload_intact(header, payload)) {
-    damage(frame.bytes, entry_name(header) + ": its payload fails its checksum");
-    use = ByteUse::kDamaged;
-  } else if (header.kind == EntryKind::kBatch) {
-    if (const std::string trouble = batch_trouble(header, payload); !trouble.empty()) {
-      damage(frame.bytes, entry_name(header) + ": its record batch is damaged: " + trouble);
-      use = ByteUse::kDamaged;
-    }
-  }
   if (!kept_ && header.index > mark_.id.index) {
-    index_.add(header, static_cast<std::uint32_t>(ledger_.position()),
-               static_cast<std::uint32_t>(frame.bytes));
+    index_.add(header, static_cast<std::uint32_t>(found.position),
+               static_cast<std::uint32_t>(found.frame.bytes));
     ledger_.totals().entries += 1;
     ledger_.totals().records += header.record_count;
   }
-  mark_ = {.id = header.id(), .chain = chain_after(header), .append_time = header.append_time};
-  gap_ = false;
-  use_frame(frame, frame.payload_at() + header.payload_bytes, use);
+  std::string trouble = broken_link(found);
+  if (trouble.empty() && !found.intact()) {
+    trouble = entry_name(header) + ": its payload fails its checksum";
+  }
+  if (trouble.empty() && header.kind == EntryKind::kBatch) {
+    const std::string of_batch = batch_trouble(header, found.payload);
+    if (!of_batch.empty())
+      trouble = entry_name(header) + ": its record batch is damaged: " + of_batch;
+  }
+  if (trouble.empty()) return kept_ ? ByteUse::kCutOff : ByteUse::kEntries;
+  damage(found.frame.bytes, std::move(trouble));
+  return ByteUse::kDamaged;
 }
 
-std::string FrameWalk::broken_link(const EntryHeader& header) const {
-  if (header.group != segment_.incarnation) {
-    return fmt::format("entry {} is one of another group", header.index.value());
+std::string FrameCheck::broken_link(const FoundFrame& found) const {
+  if (group_of(found.frame) != segment_.incarnation) {
+    return fmt::format("entry {} is one of another group", found.first.value());
   }
-  if (gap_ ? header.index > mark_.id.index
-           : header.index == mark_.id.index.next() && header.previous_chain == mark_.chain) {
-    return "";
-  }
-  return fmt::format("entry {} does not continue the log after entry {}", header.index.value(),
+  if (gap_ ? found.first > mark_.id.index : found.follows(mark_)) return "";
+  return fmt::format("entry {} does not continue the log after entry {}", found.first.value(),
                      mark_.id.index.value());
 }
 
-void FrameWalk::take_marker(const Frame& frame, const Marker& marker) {
-  const bool right = marker.group == segment_.incarnation &&
-                     (gap_ || (marker.last == mark_.id.index && marker.chain == mark_.chain));
-  if (!right) {
-    damage(frame.bytes, fmt::format("a marker that tells of entry {} stands after entry {}",
-                                    marker.last.value(), mark_.id.index.value()));
+ByteUse FrameCheck::check_other(const FoundFrame& found) {
+  const bool follows =
+      group_of(found.frame) == segment_.incarnation && (gap_ || found.follows(mark_));
+  if (!found.after) {
+    if (follows) return kept_ ? ByteUse::kCutOff : ByteUse::kMarkers;
+    damage(found.frame.bytes, fmt::format("a marker that tells of entry {} stands after entry {}",
+                                          found.first.value() - 1, mark_.id.index.value()));
+  } else {
+    if (follows && segment_.record.holes) return ByteUse::kSkips;
+    damage(found.frame.bytes,
+           fmt::format("a skip of entries {} to {} stands after entry {}", found.first.value(),
+                       found.after->id.index.value(), mark_.id.index.value()));
   }
-  const ByteUse use = kept_ ? ByteUse::kCutOff : ByteUse::kMarkers;
-  use_frame(frame, frame.bytes, right ? use : ByteUse::kDamaged);
+  return ByteUse::kDamaged;
 }
 
-void FrameWalk::take_skip(const Frame& frame, const Skip& skip) {
-  const bool right =
-      segment_.record.holes && skip.group == segment_.incarnation &&
-      (gap_ || (skip.first == mark_.id.index.next() && skip.chain_before == mark_.chain));
-  if (!right) {
-    damage(frame.bytes,
-           fmt::format("a skip of entries {} to {} stands after entry {}", skip.first.value(),
-                       skip.last.index.value(), mark_.id.index.value()));
-  }
-  mark_ = {.id = skip.last, .chain = skip.chain_after, .append_time = skip.append_time};
-  gap_ = false;
-  use_frame(frame, frame.bytes, right ? ByteUse::kSkips : ByteUse::kDamaged);
-}
-
-void FrameWalk::damage(std::uint64_t bytes, std::string what) {
+void FrameCheck::damage(std::uint64_t bytes, std::string what) {
   ledger_.damage(ledger_.position(), bytes, std::move(what), meaning_);
 }
 
-void FrameWalk::use_frame(const Frame& frame, std::uint64_t content, ByteUse use) {
+void FrameCheck::use_frame(const Frame& frame, std::uint64_t content, ByteUse use) {
   const std::uint64_t end = ledger_.position() + frame.bytes;
   ledger_.use_until(ledger_.position() + content, use);
   if (content_end(segment_.file.first(end), ledger_.position()) == ledger_.position()) {
@@ -253,7 +234,7 @@ bool check_length(ScrubLedger& ledger, const SegmentRecord& record, Bytes file) 
 }
 
 void check_footer(ScrubLedger& ledger, const ScrubbedGroup& group, const SegmentRecord& record,
-                  Bytes file, const FrameWalk& walk) {
+                  Bytes file, const FrameCheck& walk) {
   const std::uint64_t begin = ledger.position();
   const std::uint64_t end = std::min<std::uint64_t>(begin + record.footer_bytes, file.size());
   const Bytes footer = file.subspan(begin, end - begin);
@@ -281,9 +262,9 @@ LogMark scrub_sealed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
   check_header(ledger, group, record, file, "no record is touched: nothing is read from it");
   const std::uint64_t frames_end =
       std::clamp<std::uint64_t>(record.frames_end, kFramesStart, file.size());
-  const FrameWalk::Segment segment{
+  const FrameCheck::Segment segment{
       .record = record, .incarnation = group.incarnation, .file = file};
-  FrameWalk walk(ledger, segment);
+  FrameCheck walk(ledger, segment);
   walk.run(frames_end, frames_end, kReadsFail);
   if (walk.whole() && walk.mark() != record.after) {
     ledger.damage(frames_end, 0,
@@ -321,9 +302,9 @@ LogMark scrub_active_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
     check_header(ledger, group, record, file,
                  "the next start writes it anew; no record is touched");
   }
-  const FrameWalk::Segment segment{
+  const FrameCheck::Segment segment{
       .record = record, .incarnation = group.incarnation, .file = file};
-  FrameWalk walk(ledger, segment);
+  FrameCheck walk(ledger, segment);
   walk.run(scan.end, file.size(), kGroupHalts);
   if (scan.torn()) {
     ledger.find(

@@ -7,9 +7,10 @@
 #include <utility>
 #include <vector>
 
+#include "net/text/quantity_text.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {
@@ -18,12 +19,12 @@ namespace {
 
 void parse_values(std::string_view text) {
   static_cast<void>(server::parse_host_port(text));
-  if (const auto size = server::size_setting(text)) {
-    const auto again = server::size_setting(server::print_size(*size));
+  if (const auto size = parse_size(text)) {
+    const auto again = parse_size(exact_size(*size));
     CHECK(again.has_value() && *again == *size);
   }
-  if (const auto duration = server::duration_setting(text)) {
-    const auto again = server::duration_setting(server::print_duration(*duration));
+  if (const auto duration = parse_period(text)) {
+    const auto again = parse_period(exact_period(*duration));
     CHECK(again.has_value() && *again == *duration);
   }
 }

@@ -13,8 +13,8 @@
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
 #include "raft/base/types.h"
-#include "server/options.h"
 #include "server/process/credentials.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 namespace {

@@ -12,7 +12,7 @@
 #include <string_view>
 
 #include "server/app.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 #include "tests/http/http_client.h"
 
 namespace lignum::server::http {

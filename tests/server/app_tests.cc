@@ -26,9 +26,9 @@
 #include "server/app.h"
 #include "server/base/waiters.h"
 #include "server/meta/cluster_map.h"
-#include "server/options.h"
 #include "server/process/resources.h"
 #include "server/process/supervisor.h"
+#include "server/settings/options.h"
 #include "tests/net/raw_client.h"
 
 namespace lignum::server {

@@ -23,7 +23,7 @@
 #include "net/reading/pause.h"
 #include "raft/base/error.h"
 #include "server/app.h"
-#include "server/options.h"
+#include "server/settings/options.h"
 #include "tests/storage/temporary_directory.h"
 
 namespace lignum::server {

@@ -390,7 +390,7 @@ TEST_F(ClusterTest, ALeaderThatNobodyCanFollowStopsAllTheSame) {
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
   const auto stopped = cluster.node(old).begin_stop();
-  cluster.advance(2 * Replica::kHandOverUs);
+  cluster.advance(2 * Leadership::kHandOverUs);
   EXPECT_TRUE(*stopped);
 }
 

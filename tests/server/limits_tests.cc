@@ -18,8 +18,8 @@
 #include "net/tls/login.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
-#include "server/logging.h"
 #include "server/process/access_log.h"
+#include "server/process/logging.h"
 
 namespace lignum::server {
 namespace {

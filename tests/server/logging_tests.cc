@@ -17,9 +17,8 @@
 #include <fmt/format.h>
 #include "raft/base/check.h"
 #include "server/base/ports.h"
-#include "server/logging.h"
-#include "server/options.h"
-#include "server/stderr_sink.h"
+#include "server/process/logging.h"
+#include "server/settings/options.h"
 
 namespace lignum::server {
 namespace {

@@ -11,11 +11,11 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include "net/text/quantity_text.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
-#include "server/command_line.h"
-#include "server/config_file.h"
-#include "server/options.h"
+#include "server/settings/command_line.h"
+#include "server/settings/options.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {
@@ -112,7 +112,8 @@ TEST(Options, WrongValuesSayWhatIsRight) {
             "--log-level: log.level: 'loud' is not one of trace, debug, info, warn, error");
   EXPECT_EQ(World{}.error({"--log-format", "xml"}),
             "--log-format: log.format: 'xml' is not one of human, json, logfmt");
-  EXPECT_THAT(World{}.error({"--streams-retention", "7 weeks"}), HasSubstr("is not a duration"));
+  EXPECT_THAT(World{}.error({"--streams-retention", "7 fortnights"}),
+              HasSubstr("is not a duration"));
   EXPECT_THAT(World{}.error({"--streams-retention", "0s"}), HasSubstr("would keep nothing"));
   EXPECT_THAT(World{}.error({"--streams-retention-bytes", "many"}), HasSubstr("is not a size"));
   EXPECT_THAT(World{}.error({"--streams-retention-bytes", "0"}), HasSubstr("would keep nothing"));
@@ -183,33 +184,36 @@ TEST(Options, RecoverGroup) {
 }
 
 TEST(Options, SizesAndDurations) {
-  EXPECT_EQ(size_setting("64MiB"), std::uint64_t{64} << 20);
-  EXPECT_EQ(size_setting("1GB"), 1'000'000'000U);
-  EXPECT_EQ(size_setting("4096"), 4096U);
-  EXPECT_FALSE(size_setting("99999999999TiB"));
-  EXPECT_EQ(duration_setting("90m"), std::chrono::minutes(90));
-  EXPECT_FALSE(duration_setting("90"));
-  EXPECT_EQ(print_size(std::uint64_t{3} << 20), "3MiB");
-  EXPECT_EQ(print_duration(std::chrono::hours(36)), "36h");
+  EXPECT_EQ(parse_size("64MiB"), std::uint64_t{64} << 20);
+  EXPECT_EQ(parse_size("1GB"), 1'000'000'000U);
+  EXPECT_EQ(parse_size("4096"), 4096U);
+  EXPECT_FALSE(parse_size("99999999999TiB"));
+  EXPECT_EQ(parse_period("90m"), std::chrono::minutes(90));
+  EXPECT_EQ(parse_period("1h30m"), std::chrono::minutes(90));
+  EXPECT_EQ(parse_size("1.5 GiB"), std::uint64_t{3} << 29);
+  EXPECT_EQ(parse_rate(exact_size(100'001) + "/s"), 100'001U);
+  EXPECT_FALSE(parse_period("90"));
+  EXPECT_EQ(exact_size(std::uint64_t{3} << 20), "3MiB");
+  EXPECT_EQ(exact_period(std::chrono::hours(36)), "36h");
 }
 
 TEST(Options, WhatIsTooLargeSaysSo) {
   constexpr const char* kLimit = "at most 9223372036854775807 bytes, one less than 8EiB";
   for (const char* size : {"16EiB", "8EiB", "99999999999999TiB", "9223372036854775808",
                            "18446744073709551615", "99999999999999999999999 kB"}) {
-    const auto parsed = size_setting(size);
+    const auto parsed = parse_size(size);
     ASSERT_FALSE(parsed) << size;
     EXPECT_EQ(parsed.error().message(), fmt::format("'{}' is too large: {}", size, kLimit));
   }
-  EXPECT_EQ(size_setting("7EiB"), std::uint64_t{7} << 60);
-  EXPECT_EQ(print_size(std::uint64_t{7} << 60), "7EiB");
-  EXPECT_EQ(size_setting("2PB"), 2'000'000'000'000'000U);
-  EXPECT_THAT(size_setting("99999999999999999999999 parsecs").error().message(),
+  EXPECT_EQ(parse_size("7EiB"), std::uint64_t{7} << 60);
+  EXPECT_EQ(exact_size(std::uint64_t{7} << 60), "7EiB");
+  EXPECT_EQ(parse_size("2PB"), 2'000'000'000'000'000U);
+  EXPECT_THAT(parse_size("99999999999999999999999 parsecs").error().message(),
               HasSubstr("is not a size"));
-  const auto days = duration_setting("999999999999d");
+  const auto days = parse_period("999999999999d");
   ASSERT_FALSE(days);
   EXPECT_EQ(days.error().message(), "'999999999999d' is too large: at most 106751991167d");
-  EXPECT_EQ(duration_setting("106751991167d"), std::chrono::days(106'751'991'167));
+  EXPECT_EQ(parse_period("106751991167d"), std::chrono::days(106'751'991'167));
 }
 
 // Beyond it the node would have taken the setting and refused every stream.

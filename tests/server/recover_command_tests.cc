@@ -19,13 +19,12 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/app.h"
-#include "server/command_line.h"
-#include "server/config_file.h"
 #include "server/group/data_directory.h"
 #include "server/group/group_files.h"
-#include "server/options.h"
 #include "server/process/lane_ports.h"
 #include "server/process/supervisor.h"
+#include "server/settings/command_line.h"
+#include "server/settings/options.h"
 #include "server/start_steps.h"
 
 namespace lignum::server {

@@ -91,7 +91,7 @@ const std::vector<Floor>& floors() {
       {.name = "server",
        .files = {"server/"},
        .project = {"raft/", "storage/", "net/", "server/"},
-       .third_parties = {"fmt/", "boost/", "google/", "spdlog/", "CLI/", "toml++/", "openssl/"}},
+       .third_parties = {"fmt/", "boost/", "google/", "CLI/", "toml++/", "openssl/"}},
       {.name = "cli",
        .files = {"cli/"},
        .project = kVocabulary + Names{"raft/entry.h", "storage/", "net/", "cli/"},

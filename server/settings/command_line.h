@@ -1,5 +1,20 @@
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "server/settings/options.h"
+
+namespace lignum::server {
+
 // Parses the command line of logd, with the environment and the configuration file.
 //
 //     logd [flags]                      serve
@@ -8,19 +23,6 @@
 //     logd recover-group [flags]        recover a group that lost its majority (recover_command.h)
 //     logd restore URL [flags]          make a data directory from a backup (backup/)
 //     logd --version, logd --help
-
-#include <cstdint>
-#include <functional>
-#include <optional>
-#include <span>
-#include <string>
-#include <utility>
-#include <vector>
-
-#include "raft/base/error.h"
-#include "server/options.h"
-
-namespace lignum::server {
 
 // What logd shall do.
 enum class Action : std::uint8_t {
@@ -72,8 +74,22 @@ struct CommandInput {
 // Fails with kInvalidArgument and a sentence that says what is wrong; the exit code is then 2.
 [[nodiscard]] Result<Command> parse_command_line(const CommandInput& input);
 
+// Applies the text of a configuration file. Messages call it `file`.
+Result<void> apply_toml(Settings& settings, std::string_view text, const std::string& file);
+// Applies the variables that begin with LOGD_ and ignores all others. LOGD_CONFIG is not a setting.
+Result<void> apply_environment(Settings& settings,
+                               std::span<const std::pair<std::string, std::string>> variables);
 // Returns one line such as "logd 0.1.0 ...".
 [[nodiscard]] std::string version_text();
 inline constexpr const char* kServerVersion = "0.1.0";
+
+// Size limit of a file.
+inline constexpr std::size_t kConfigBytesMax = std::size_t{1} << 20;
+
+// Returns the text of a configuration file. Fails with kInvalidArgument, which names the file, if
+// it is missing, a directory, unreadable or too large.
+[[nodiscard]] Result<std::string> read_config_file(const std::string& name);
+// The same for another small file. Messages call it `what`.
+[[nodiscard]] Result<std::string> read_small_file(const std::string& name, std::string_view what);
 
 }  // namespace lignum::server

@@ -8,15 +8,14 @@
 // nearest known one; the message for an invalid value says what is valid. Nothing here opens a
 // socket or reads the environment.
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -24,6 +23,10 @@
 namespace lignum::server {
 
 enum class LogFormat : std::uint8_t { kHuman, kJson, kLogfmt };
+
+// From the one that logs most.
+inline constexpr std::array<std::string_view, 5> kLogLevels = {"trace", "debug", "info", "warn",
+                                                               "error"};
 
 struct Options {
   std::string listen = "127.0.0.1:7400";
@@ -107,11 +110,6 @@ struct SettingInfo {
 // invalid value and what is valid.
 Result<void> apply_setting(Settings& settings, std::string_view name, std::string_view value,
                            const std::string& source);
-// Applies the text of a configuration file. Messages call it `file`.
-Result<void> apply_toml(Settings& settings, std::string_view text, const std::string& file);
-// Applies the variables that begin with LOGD_ and ignores all others. LOGD_CONFIG is not a setting.
-Result<void> apply_environment(Settings& settings,
-                               std::span<const std::pair<std::string, std::string>> variables);
 // Checks the settings together.
 Result<void> validate(const Settings& settings);
 
@@ -122,10 +120,6 @@ Result<void> validate(const Settings& settings);
 // settings.
 [[nodiscard]] std::string print_config(const Settings& settings);
 
-// Returns the known name most similar to `name`. Empty if none is similar.
-[[nodiscard]] std::optional<std::string> nearest_name(std::string_view name,
-                                                      std::span<const std::string> known);
-
 struct HostPort {
   std::string host;
   std::uint16_t port = 0;
@@ -135,12 +129,5 @@ struct HostPort {
 [[nodiscard]] bool is_loopback(std::string_view host);
 // Where HTTP is served. Empty: nowhere. The options are valid.
 [[nodiscard]] std::optional<HostPort> http_address(const Options& options);
-
-// Parses "64MiB", "1GB", "4096" into bytes. Decimal and binary units; below 2^63.
-[[nodiscard]] Result<std::uint64_t> size_setting(std::string_view text);
-// Parses "7d", "12h", "30m", "10s", "250ms".
-[[nodiscard]] Result<std::chrono::milliseconds> duration_setting(std::string_view text);
-[[nodiscard]] std::string print_size(std::uint64_t bytes);
-[[nodiscard]] std::string print_duration(std::chrono::milliseconds duration);
 
 }  // namespace lignum::server

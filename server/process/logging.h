@@ -2,23 +2,19 @@
 
 #include <unistd.h>
 
+#include <atomic>
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/base/ports.h"
-#include "server/options.h"
-
-namespace spdlog {
-class logger;  // NOLINT(readability-identifier-naming): spdlog's name
-}  // namespace spdlog
+#include "server/settings/options.h"
 
 namespace lignum::server {
-
-class StderrSink;
 
 struct LoggingOptions {
   LogFormat format = LogFormat::kHuman;
@@ -38,13 +34,18 @@ struct LoggingOptions {
 // If stderr is the journal (JOURNAL_STREAM is set), lines in the human format begin with the
 // priority prefix <N> and have no time, because journald adds it. A repeated line is written at
 // most kRepeatsMax times per second; further repetitions are only counted, and their number is
-// logged at the end. Lines are also counted and dropped if nobody reads stderr and it has no room.
+// logged at the end.
+//
+// A line is written by the thread that logs it, so it is there when the process ends in the next
+// moment. That is why this is not a lignum::Logger, which queues its lines. But a reader of stderr
+// that stops (a log collector that hangs, a stopped terminal) must not block a lane with all its
+// groups. So the first line without room waits up to kWaitMax, and the next ones are only counted
+// until there is room again.
 //
 // One per process, owned by App. May be used from any thread.
 class Logging {
  public:
   explicit Logging(const LoggingOptions& options);
-  ~Logging();
   Logging(const Logging&) = delete;
   Logging& operator=(const Logging&) = delete;
 
@@ -57,21 +58,27 @@ class Logging {
 
   // How often the same text is written in one second.
   static constexpr std::uint32_t kRepeatsMax = 10;
+  static constexpr std::chrono::milliseconds kWaitMax{50};
 
  private:
-  void emit(Severity severity, std::string_view text);
+  [[nodiscard]] bool shows(Severity severity) const;
+  [[nodiscard]] std::string line_of(Severity severity, std::string_view text) const;
+  void emit(Severity severity, std::string_view text) REQUIRES(mutex_);
 
-  const std::shared_ptr<StderrSink> sink_;
-  const std::shared_ptr<spdlog::logger> logger_;
-  const LogFormat format_;
-  const bool journald_;
+  const LoggingOptions options_;
+  // Index into kLogLevels.
+  std::atomic<std::size_t> level_;
   Mutex mutex_;
   std::string repeated_ GUARDED_BY(mutex_);
   std::uint32_t repeats_ GUARDED_BY(mutex_) = 0;
   std::int64_t repeats_since_s_ GUARDED_BY(mutex_) = 0;
+  // Lines that were dropped and not reported yet.
+  std::uint64_t lost_ GUARDED_BY(mutex_) = 0;
+  // The last written line is incomplete.
+  bool cut_ GUARDED_BY(mutex_) = false;
 };
 
-// Escapes `text` for a JSON string or a quoted logfmt value.
-[[nodiscard]] std::string escape_quoted(std::string_view text);
+// Writes the last message of a process to stderr. Gives up after `patience` if nobody reads it.
+void write_last_words(std::string_view text, std::chrono::milliseconds patience);
 
 }  // namespace lignum::server

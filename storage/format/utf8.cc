@@ -1,4 +1,4 @@
-#include "net/text/utf8.h"
+#include "storage/format/utf8.h"
 
 #include <fmt/format.h>
 
@@ -30,8 +30,9 @@ Sequence sequence_of(unsigned char lead) {
   return {};
 }
 
-// Length of the well-formed UTF-8 sequence at the front, 0 for none.
-std::size_t sequence_length(std::string_view text) {
+}  // namespace
+
+std::size_t character_bytes(std::string_view text) {
   const auto byte = [&](std::size_t i) { return static_cast<unsigned char>(text[i]); };
   const Sequence sequence = sequence_of(byte(0));
   if (sequence.length <= 1) return sequence.length;
@@ -43,13 +44,11 @@ std::size_t sequence_length(std::string_view text) {
   return sequence.length;
 }
 
-}  // namespace
-
 std::string visible(std::string_view text) {
   std::string out;
   out.reserve(text.size());
   while (!text.empty()) {
-    const std::size_t length = sequence_length(text);
+    const std::size_t length = character_bytes(text);
     const auto lead = static_cast<unsigned char>(text[0]);
     // C0 and C1 controls can steer a terminal.
     const bool control =
@@ -75,7 +74,7 @@ bool is_utf8(std::string_view text) {
   for (const char c : text) bits |= static_cast<unsigned char>(c);
   if (bits < 0x80) return true;
   while (!text.empty()) {
-    const std::size_t length = sequence_length(text);
+    const std::size_t length = character_bytes(text);
     if (length == 0) return false;
     text.remove_prefix(length);
   }

@@ -1,4 +1,4 @@
-#include "storage/log/tail_scan.h"
+#include "storage/log/segment_frames.h"
 
 #include <fmt/format.h>
 
@@ -11,6 +11,7 @@
 #include <string>
 #include <variant>
 
+#include "raft/base/check.h"
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -34,14 +35,12 @@ struct LaterFrame {
 // any of them states.
 std::optional<LaterFrame> evidence_behind(Bytes bytes, SegmentId segment, std::uint64_t after) {
   std::optional<LaterFrame> found;
-  const std::uint64_t first = (after / kFrameAlignment + 1) * kFrameAlignment;
+  const SegmentFrames frames{.file = bytes, .segment = segment};
   // The rest of the file is zeros.
   const std::uint64_t last = content_end(bytes, after);
-  for (std::uint64_t at = first; at < last && at + kEnvelopeBytes <= bytes.size();
-       at += kFrameAlignment) {
-    if (load_le<std::uint32_t>(bytes, at) != kFrameMagic) continue;
+  for (std::uint64_t at = frames.next(after, last); at < last; at = frames.next(at, last)) {
     const auto frame = decode_frame(bytes.subspan(at), segment, at);
-    if (!frame) continue;
+    CHECK(frame.has_value());
     if (!found) found.emplace();
     found->position = at;
     found->flushed = std::max(found->flushed, frame->envelope.flushed);
@@ -49,41 +48,58 @@ std::optional<LaterFrame> evidence_behind(Bytes bytes, SegmentId segment, std::u
   return found;
 }
 
-// Returns false if the entry does not continue the log.
-bool take_entry(TailScan& scan, const Frame& frame, Bytes bytes) {
-  const auto& header = std::get<EntryHeader>(frame.body);
-  // Frames of an earlier, removed tail do not continue the chain.
-  if (header.index != scan.mark.id.index.next() || header.previous_chain != scan.mark.chain) {
-    return false;
-  }
-  const Bytes payload = bytes.subspan(scan.end + frame.payload_at(), header.payload_bytes);
-  if (!payload_intact(header, payload) && !mutant(Mutant::kTornPayloadAccepted)) return false;
-  scan.index.add(header, static_cast<std::uint32_t>(scan.end),
-                 static_cast<std::uint32_t>(frame.bytes));
-  scan.mark = {.id = header.id(), .chain = chain_after(header), .append_time = header.append_time};
-  return true;
-}
-
 // Takes all frames up to the first bad position.
-void take_frames(TailScan& scan, Bytes bytes, SegmentId segment, GroupIncarnation incarnation) {
-  while (scan.end < bytes.size()) {
-    const auto frame = decode_frame(bytes.subspan(scan.end), segment, scan.end);
-    if (!frame || frame->bytes > bytes.size() - scan.end) return;
-    if (group_of(*frame) != incarnation) return;
-    if (std::holds_alternative<EntryHeader>(frame->body)) {
-      if (!take_entry(scan, *frame, bytes)) return;
-    } else if (const auto* marker = std::get_if<Marker>(&frame->body)) {
-      if (marker->last != scan.mark.id.index || marker->chain != scan.mark.chain) return;
-      scan.marked_end = scan.end + frame->bytes;
-    } else {
+void take_frames(TailScan& scan, const SegmentFrames& frames, GroupIncarnation incarnation) {
+  while (const auto found = frames.at(scan.end, frames.file.size())) {
+    // Frames of an earlier, removed tail do not continue the chain.
+    if (group_of(found->frame) != incarnation || !found->follows(scan.mark)) return;
+    if (const EntryHeader* const header = found->entry()) {
+      if (!found->intact() && !mutant(Mutant::kTornPayloadAccepted)) return;
+      scan.index.add(*header, static_cast<std::uint32_t>(scan.end),
+                     static_cast<std::uint32_t>(found->frame.bytes));
+    } else if (found->after) {
       return;  // an active segment has no skips
+    } else {
+      scan.marked_end = found->end();
     }
-    scan.flushed = std::max(scan.flushed, frame->envelope.flushed);
-    scan.end += frame->bytes;
+    scan.mark = found->after.value_or(scan.mark);
+    scan.flushed = std::max(scan.flushed, found->frame.envelope.flushed);
+    scan.end = found->end();
   }
 }
 
 }  // namespace
+
+std::optional<FoundFrame> SegmentFrames::at(std::uint64_t position, std::uint64_t limit) const {
+  if (position >= limit) return std::nullopt;
+  const auto frame = decode_frame(file.subspan(position), segment, position);
+  if (!frame || frame->bytes > limit - position) return std::nullopt;
+  FoundFrame found{.frame = *frame, .position = position};
+  if (const EntryHeader* const header = found.entry()) {
+    found.payload = file.subspan(position + frame->payload_at(), header->payload_bytes);
+    found.first = header->index;
+    found.chain_before = header->previous_chain;
+    found.after = mark_after(*header);
+  } else if (const auto* const skip = std::get_if<Skip>(&frame->body)) {
+    found.first = skip->first;
+    found.chain_before = skip->chain_before;
+    found.after = {.id = skip->last, .chain = skip->chain_after, .append_time = skip->append_time};
+  } else {
+    const auto& marker = std::get<Marker>(frame->body);
+    found.first = marker.last.next();
+    found.chain_before = marker.chain;
+  }
+  return found;
+}
+
+std::uint64_t SegmentFrames::next(std::uint64_t position, std::uint64_t end) const {
+  for (std::uint64_t at = (position / kFrameAlignment + 1) * kFrameAlignment;
+       at < end && at + kEnvelopeBytes <= file.size(); at += kFrameAlignment) {
+    if (load_le<std::uint32_t>(file, at) != kFrameMagic) continue;
+    if (decode_frame(file.subspan(at), segment, at)) return at;
+  }
+  return end;
+}
 
 std::string proof_of_flush(Bytes bytes, SegmentId segment, std::uint64_t position) {
   if (mutant(Mutant::kDamageTakenForTornTail)) return "";
@@ -112,7 +128,7 @@ TailScan scan_tail(Bytes bytes, const SegmentRecord& record, GroupIncarnation in
   scan.mark = record.before;
   scan.end = kFramesStart;
   scan.flushed = kFramesStart;
-  take_frames(scan, bytes, record.id, incarnation);
+  take_frames(scan, {.file = bytes, .segment = record.id}, incarnation);
   scan.content_end = content_end(bytes, scan.end);
   scan.damage = proof_of_flush(bytes, record.id, scan.end);
   return scan;

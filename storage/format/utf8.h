@@ -23,6 +23,10 @@ inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   return bytes_max;
 }
 
+// The length of the well-formed character at the front of `text`, which must not be empty. 0 if it
+// begins with other bytes (RFC 3629).
+[[nodiscard]] std::size_t character_bytes(std::string_view text);
+
 // Replaces control characters, except for tabs, and bytes that are not UTF-8 by \xNN.
 [[nodiscard]] std::string visible(std::string_view text);
 // True for well-formed UTF-8.

@@ -1,0 +1,128 @@
+#include "server/process/logging.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "net/logger/log_text.h"
+#include "net/logger/outputs.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "server/base/ports.h"
+#include "server/settings/options.h"
+
+namespace lignum::server {
+
+namespace {
+
+using std::chrono::milliseconds;
+
+struct Look {
+  std::string_view word;
+  std::string_view colour;
+  // sd-daemon(3): the priority of a line on a journal stream.
+  std::string_view priority;
+};
+
+// For the human format, in the order of Severity.
+constexpr std::array<Look, 4> kLooks = {
+    {{.word = "debug", .colour = "\x1B[36m", .priority = "<7>"},
+     {.word = "info ", .colour = "\x1B[32m", .priority = "<6>"},
+     {.word = "warning", .colour = "\x1B[33m\x1B[1m", .priority = "<4>"},
+     {.word = "error", .colour = "\x1B[31m\x1B[1m", .priority = "<3>"}}};
+
+// No line has the first level, "trace".
+std::size_t level_of(Severity severity) { return static_cast<std::size_t>(severity) + 1; }
+
+template <class Clock, class Unit>
+std::int64_t now_in() {
+  return std::chrono::duration_cast<Unit>(Clock::now().time_since_epoch()).count();
+}
+
+}  // namespace
+
+Logging::Logging(const LoggingOptions& options)
+    : options_(options), level_(level_of(Severity::kInfo)) {
+  static_cast<void>(set_level(options.level));
+}
+
+bool Logging::shows(Severity severity) const { return level_of(severity) >= level_.load(); }
+
+void Logging::write(Severity severity, std::string_view text) {
+  if (!shows(severity)) return;
+  const MutexLock lock(mutex_);
+  const std::int64_t now = now_in<std::chrono::steady_clock, std::chrono::seconds>();
+  if (text == repeated_ && now == repeats_since_s_) {
+    if (++repeats_ > kRepeatsMax) return;
+  } else {
+    if (repeats_ > kRepeatsMax) {
+      emit(Severity::kWarn,
+           fmt::format("the line before was repeated {} more times", repeats_ - kRepeatsMax));
+    }
+    repeated_ = text;
+    repeats_ = 1;
+    repeats_since_s_ = now;
+  }
+  emit(severity, text);
+}
+
+std::string Logging::line_of(Severity severity, std::string_view text) const {
+  std::string time =
+      rfc3339(now_in<std::chrono::system_clock, std::chrono::microseconds>(), Zone::kLocal);
+  if (options_.format != LogFormat::kHuman) {
+    const std::string_view level = kLogLevels.at(level_of(severity));
+    std::string message;
+    net::add_quoted(text, message);
+    return options_.format == LogFormat::kJson
+               ? fmt::format("{{\"time\":\"{}\",\"level\":\"{}\",\"message\":{}}}\n", time, level,
+                             message)
+               : fmt::format("time={} level={} message={}\n", time, level, message);
+  }
+  const Look& look = kLooks.at(static_cast<std::size_t>(severity));
+  if (options_.journald) return fmt::format("{}{}\n", look.priority, text);
+  std::ranges::replace(time, 'T', ' ');
+  return fmt::format("{:.23} {}{}{} {}\n", time, options_.colour ? look.colour : "", look.word,
+                     options_.colour ? "\x1B[m" : "", text);
+}
+
+void Logging::emit(Severity severity, std::string_view text) {
+  if (!shows(severity)) return;
+  const auto put = [this](std::string_view line, milliseconds patience) REQUIRES(mutex_) {
+    if (cut_ && !net::write_some(options_.fd, "\n", milliseconds(0)).empty()) return false;
+    const std::string_view left = net::write_some(options_.fd, line, patience);
+    cut_ = !left.empty() && left.size() < line.size();
+    return left.empty();
+  };
+  if (lost_ > 0) {
+    const std::string notice = fmt::format("{} line{} of this log {} lost: nobody read stderr",
+                                           lost_, lost_ == 1 ? "" : "s", lost_ == 1 ? "is" : "are");
+    if (put(line_of(Severity::kWarn, notice), milliseconds(0))) lost_ = 0;
+  }
+  if (lost_ > 0 || !put(line_of(severity, text), kWaitMax)) ++lost_;
+}
+
+Result<std::string> Logging::set_level(std::string_view level) {
+  const auto* const found = std::ranges::find(kLogLevels, level);
+  if (found == kLogLevels.end()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a log level: trace, debug, info, warn or error", level));
+  }
+  return std::string(
+      kLogLevels.at(level_.exchange(static_cast<std::size_t>(found - kLogLevels.begin()))));
+}
+
+std::string Logging::level() const { return std::string(kLogLevels.at(level_.load())); }
+
+void write_last_words(std::string_view text, milliseconds patience) {
+  static_cast<void>(net::write_some(STDERR_FILENO, text, patience));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,235 @@
+#include "server/replica/leadership.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/membership.h"
+#include "raft/options.h"
+#include "raft/output.h"
+#include "raft/quorum.h"
+#include "server/base/ports.h"
+#include "server/replica/disk_watch.h"
+
+namespace lignum::server {
+
+Leadership::Leadership(const Parts& parts, Host& host)
+    : group_(parts.group),
+      tick_us_(parts.tick_us),
+      ports_(parts.ports),
+      core_(parts.core),
+      disk_(parts.disk),
+      host_(host) {}
+
+// ---------------------------------------------------------------- handing over
+
+void Leadership::begin_hand_over() {
+  if (core_.role() != raft::Role::kLeader || core_.alone()) return;
+  hand_overs_tried_ = 0;
+  hand_over_until_ = ports_.now().monotonic_us + kHandOverUs;
+  host_.wake_by(*hand_over_until_);
+}
+
+void Leadership::continue_hand_over() {
+  if (!hand_over_until_) return;
+  if (ports_.now().monotonic_us >= *hand_over_until_) return end_hand_over();
+  if (core_.role() == raft::Role::kLeader && !core_.transferring()) give_away();
+}
+
+std::optional<ReplicaId> Leadership::successor() const {
+  std::vector<raft::PeerStatus> voters = core_.peers();
+  std::erase_if(voters, [this](const raft::PeerStatus& peer) {
+    return !core_.membership().is_voter(peer.replica);
+  });
+  if (voters.empty()) return std::nullopt;
+  // Who answers, and has most of the log, first; the next one where that comes to nothing.
+  std::ranges::sort(voters, [](const raft::PeerStatus& left, const raft::PeerStatus& right) {
+    return std::tuple(left.recently_active, left.match, right.replica) >
+           std::tuple(right.recently_active, right.match, left.replica);
+  });
+  return voters.at(hand_overs_tried_ % voters.size()).replica;
+}
+
+void Leadership::give_away() {
+  const auto to = successor();
+  ++hand_overs_tried_;
+  if (to && core_.transfer_leadership(*to)) host_.schedule_pump();
+}
+
+// Rule F1. Where nobody takes over this one goes on: its stamps rise whatever the clock says.
+void Leadership::on_clock_step(std::int64_t by_us) {
+  const bool others = successor().has_value();
+  ports_.report(Severity::kWarn, fmt::format("group {}: the wall clock stepped by {} ms; {}",
+                                             group_.value(), by_us / 1000,
+                                             others ? "another node is asked to lead the group"
+                                                    : "append times stay strictly rising"));
+  if (!others || core_.transferring()) return;
+  hand_overs_tried_ = 0;
+  give_away();
+}
+
+// ---------------------------------------------------------------- a stuck disk
+
+// Appends and reads are taken once an entry of its own term is committed (thesis 6.4).
+bool Leadership::serves_somebody() const {
+  return core_.role() != raft::Role::kLeader || core_.term_at(core_.commit()) == core_.term();
+}
+
+// A change must gain something: entries wait for this disk, here or elsewhere on the node, a
+// majority answers, this one only where its disk does, and another has stored all that was sent to
+// it, or more than this one. Where all disks are stuck it would only cost the reads that are still
+// served, if any.
+bool Leadership::others_go_on() const {
+  const DiskWork work = host_.disk_work();
+  const bool refuses = group_ != kMetaGroup && disk_.without_catalogue();
+  const bool any_waits =
+      refuses || work.room || work.entries || work.snapshot || core_.last().index > core_.durable();
+  if (stuck_ && !any_waits) return false;
+  const std::vector<raft::PeerStatus> peers = core_.peers();
+  const raft::Membership& members = core_.membership();
+  const auto heard = raft::vote_result(members, [&](const ReplicaId& voter) {
+    if (voter == core_.self()) return std::optional<bool>(!disk_.stuck());
+    const auto peer = std::ranges::find(peers, voter, &raft::PeerStatus::replica);
+    return std::optional<bool>(peer != peers.end() && peer->recently_active);
+  });
+  if (heard != raft::VoteResult::kWon) return false;
+  return !serves_somebody() || std::ranges::any_of(peers, [&](const raft::PeerStatus& peer) {
+    const bool stores = peer.match > core_.durable() || peer.next == peer.match.next();
+    return members.is_voter(peer.replica) && stores;
+  });
+}
+
+void Leadership::count_wait(DiskWait what, bool waits) {
+  if (waits) return waits_.count(what);
+  if (waits_.of(what) > 0) on_disk_answer(what);
+}
+
+void Leadership::count_waits() {
+  const DiskWork work = host_.disk_work();
+  count_wait(DiskWait::kFlush, work.flush);
+  // Old entries or a snapshot, without which the others cannot take what has to be committed; of
+  // the catalogue every node needs all that is.
+  const Index committed = std::exchange(committed_, core_.commit());
+  const bool stands =
+      group_ == kMetaGroup || (committed == core_.commit() && core_.last().index > committed);
+  count_wait(DiskWait::kRead, work.entries && (stuck_ || stands));
+  const std::uint64_t reads = work.snapshot_reads;
+  if (std::exchange(snapshot_reads_, reads) != reads) on_disk_answer(DiskWait::kSnapshot);
+  count_wait(DiskWait::kSnapshot, work.snapshot && (stuck_ || stands));
+  count_wait(DiskWait::kRoom, host_.awaits_room());
+  if (disk_.too_long(waits_) && !std::exchange(stuck_, true)) {
+    disk_.begin_stuck();
+    ports_.report(Severity::kWarn, stuck_text());
+  }
+}
+
+void Leadership::watch_disk() {
+  count_waits();
+  if (group_ == kMetaGroup) {
+    const bool entries_wait = stuck_ && core_.last().index > core_.durable();
+    disk_.set_catalogue_behind(host_.disk_work().restore || entries_wait);
+  }
+  const bool before = std::exchange(disk_was_stuck_, disk_.stuck());
+  if (!disk_was_stuck_) {
+    if (before) core_.stand_again();
+    return watch_catalogue();
+  }
+  if (!before) hand_overs_tried_ = 0;
+  if (core_.alone()) return;
+  // It would wait for its own vote, and then for its first entry.
+  if (core_.role() != raft::Role::kLeader) return core_.stand_back();
+  if (core_.transferring() || !others_go_on()) return;
+  if (hand_overs_tried_ < kStuckHandOversMax) return give_away();
+  // Whose own log waits serves nobody. Another leader may be the best there is: where all disks are
+  // stuck, whoever is asked refuses.
+  if (stuck_) return core_.stand_back();
+  if (++not_taken_over_for_ < kStuckHandOverAgain) return;
+  not_taken_over_for_ = 0;
+  hand_overs_tried_ = 0;
+}
+
+// It goes on to stand: a group may need its log, and serves reads meanwhile. Not at once: a repair
+// is mostly shorter, and where every catalogue is away each leader would pass the group on.
+void Leadership::watch_catalogue() {
+  const bool leads = core_.role() == raft::Role::kLeader && group_ != kMetaGroup && !core_.alone();
+  if (!leads || !disk_.without_catalogue()) {
+    without_catalogue_ = 0;
+  } else if (++without_catalogue_ >= disk_.patience_max()) {
+    without_catalogue_ = 0;
+    if (!core_.transferring() && others_go_on()) give_away();
+  }
+}
+
+void Leadership::on_disk_answer(DiskWait what) {
+  const raft::Ticks waited = waits_.end(what);
+  if (what == DiskWait::kFlush || waited > 0) disk_.on_answer(what, waited);
+  if (!stuck_ || disk_.too_long(waits_)) return;
+  stuck_ = false;
+  disk_.end_stuck();
+  ports_.report(Severity::kInfo, fmt::format("group {}: the disk answers again, after {} ms",
+                                             group_.value(), waited * tick_us_ / 1000));
+}
+
+std::string Leadership::stuck_text() const {
+  return fmt::format(
+      "group {}: the disk has not answered for {} ms; until it does, this replica {}: look "
+      "at the disk of this node: docs/operating/disk-failure.md",
+      group_.value(), waits_.longest() * tick_us_ / 1000,
+      core_.alone() ? "acknowledges no append"
+                    : "acknowledges nothing and leaves leading to the others");
+}
+
+void Leadership::forget_disk() {
+  if (std::exchange(stuck_, false)) disk_.end_stuck();
+}
+
+// ---------------------------------------------------------------- the end of the leader's process
+
+void Leadership::on_gone(NodeId node) {
+  const auto leader = core_.leader();
+  if (!leader || leader->node != node) return;
+  ended_leader_ = node;
+  ended_term_ = core_.term();
+  core_.forget_leader();
+  host_.schedule_pump();
+  const std::vector<ReplicaId>& voters = core_.membership().voters;
+  const auto self = std::ranges::find(voters, core_.self());
+  if (self == voters.end()) return;
+  // One after the other, so that they do not split the votes. Who is first differs by group: the
+  // groups of a node that ended spread over the others.
+  const auto place = static_cast<std::uint64_t>(self - voters.begin()) + group_.value();
+  campaign_at_ = ports_.now().monotonic_us + kSuccessorNoticeUs +
+                 static_cast<std::int64_t>(place % voters.size()) * kSuccessorPaceUs;
+  campaigns_left_ = kSuccessorCampaigns;
+  host_.wake_by(*campaign_at_);
+}
+
+void Leadership::on_role_change(const raft::RoleChange& change) {
+  if (!change.leader || change.leader->node != ended_leader_ || change.term != ended_term_) return;
+  // Its last messages still arrive, but a process that has ended leads no more in this term.
+  core_.forget_leader();
+  host_.schedule_pump();
+}
+
+std::optional<std::int64_t> Leadership::on_timer(const Now& now) {
+  if (!campaign_at_ || now.monotonic_us < *campaign_at_) return campaign_at_;
+  campaign_at_.reset();
+  // In a new term somebody collects votes already.
+  if (core_.leader() || core_.term() != ended_term_ || campaigns_left_ == 0) return std::nullopt;
+  --campaigns_left_;
+  core_.campaign();
+  host_.schedule_pump();
+  const auto voters = static_cast<std::int64_t>(core_.membership().voters.size());
+  campaign_at_ = now.monotonic_us + voters * kSuccessorPaceUs;
+  return campaign_at_;
+}
+
+}  // namespace lignum::server

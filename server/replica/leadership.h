@@ -1,0 +1,154 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/options.h"
+#include "raft/output.h"
+#include "server/base/ports.h"
+#include "server/replica/disk_watch.h"
+
+namespace lignum::server {
+
+// Changes the leader of a group where Raft would do it late or never.
+//
+// A leader hands its group over before it stops, when its clock has stepped, and when its disk is
+// stuck or its node has no current catalogue, which no other node would notice. A follower
+// campaigns at once when the leader's process has ended. All of it is advice to the core: safety
+// depends on none of it.
+//
+// A part of a replica; called from its lane, and not after the replica has halted.
+class Leadership {
+ public:
+  // How long a stop may spend on handing leadership over: enough for two attempts.
+  static constexpr std::int64_t kHandOverUs = 1'000'000;
+  // How many other voters a leader with a stuck disk asks to take over before it steps down. Each
+  // one gets an election timeout.
+  static constexpr std::size_t kStuckHandOversMax = 2;
+  // Ticks until it asks again, if it need not step down.
+  static constexpr raft::Ticks kStuckHandOverAgain = 100;
+  // From the end of the leader's process to the first campaign. By then all members have noticed
+  // the end.
+  static constexpr std::int64_t kSuccessorNoticeUs = 10'000;
+  // Time between the campaigns of two members.
+  static constexpr std::int64_t kSuccessorPaceUs = 60'000;
+  // Campaigns of one member. The first one fails if another member has not noticed the end yet.
+  static constexpr std::uint32_t kSuccessorCampaigns = 4;
+
+  // What the replica waits for its disk to do.
+  struct DiskWork {
+    bool flush = false;
+    // Reads for followers: of old entries, and of a snapshot, with the number of those completed.
+    bool entries = false;
+    bool snapshot = false;
+    std::uint64_t snapshot_reads = 0;
+    // An entry has found no room in the log.
+    bool room = false;
+    // This replica receives or installs a snapshot.
+    bool restore = false;
+  };
+
+  // Implemented by the replica.
+  class Host {
+   public:
+    virtual ~Host() = default;
+    [[nodiscard]] virtual DiskWork disk_work() const = 0;
+    // See LogRoom::awaited().
+    [[nodiscard]] virtual bool awaits_room() = 0;
+    // The core has been told something, so its output must be taken.
+    virtual void schedule_pump() = 0;
+    virtual void wake_by(std::int64_t monotonic_us) = 0;
+  };
+
+  // The references must outlive this object.
+  struct Parts {
+    GroupId group;
+    std::int64_t tick_us = 0;
+    Ports& ports;
+    raft::Core& core;
+    DiskWatch& disk;
+  };
+  Leadership(const Parts& parts, Host& host);
+  ~Leadership() { forget_disk(); }
+  Leadership(const Leadership&) = delete;
+  Leadership& operator=(const Leadership&) = delete;
+
+  // ---- A stop.
+
+  // Begins to hand the group over, if this replica leads it and has others.
+  void begin_hand_over();
+  [[nodiscard]] bool handing_over() const { return hand_over_until_.has_value(); }
+  // Asks the next candidate if the last one has failed. Ends the hand-over after kHandOverUs.
+  void continue_hand_over();
+  void end_hand_over() { hand_over_until_.reset(); }
+
+  // The wall clock has stepped by this much against the monotonic one since the last entry.
+  void on_clock_step(std::int64_t by_us);
+
+  // ---- A stuck disk (disk_watch.h).
+
+  // Called every tick. If the disk is stuck, a leader hands the group over and steps down if nobody
+  // takes it. Other replicas do not campaign until the disk works again.
+  void watch_disk();
+  void on_disk_answer(DiskWait what);
+  // This replica has waited too long for its disk. The operator was told.
+  [[nodiscard]] bool stuck() const { return stuck_; }
+  [[nodiscard]] std::string stuck_text() const;
+  // The replica has halted, so its waits no longer count for the node.
+  void forget_disk();
+
+  // ---- The end of the leader's process.
+
+  void on_gone(NodeId node);
+  void on_role_change(const raft::RoleChange& change);
+  // Campaigns if that is due. Returns when to call this again.
+  [[nodiscard]] std::optional<std::int64_t> on_timer(const Now& now);
+
+ private:
+  [[nodiscard]] std::optional<ReplicaId> successor() const;
+  // Asks the next candidate to take over.
+  void give_away();
+  [[nodiscard]] bool serves_somebody() const;
+  // A majority of the voters is active, and another voter stores what this disk cannot.
+  [[nodiscard]] bool others_go_on() const;
+  // Hands the group over if this node has no current catalogue and therefore refuses appends.
+  void watch_catalogue();
+  void count_waits();
+  void count_wait(DiskWait what, bool waits);
+
+  const GroupId group_;
+  const std::int64_t tick_us_;
+  Ports& ports_;
+  raft::Core& core_;
+  DiskWatch& disk_;
+  Host& host_;
+
+  // Set while a stopping leader hands its group over: the time limit.
+  std::optional<std::int64_t> hand_over_until_;
+  std::size_t hand_overs_tried_ = 0;
+
+  DiskWaits waits_;
+  // The commit index and DiskWork::snapshot_reads at the last tick.
+  Index committed_;
+  std::uint64_t snapshot_reads_ = 0;
+  // disk_ counts it.
+  bool stuck_ = false;
+  // True if any replica on this node was stuck at the last tick.
+  bool disk_was_stuck_ = false;
+  // Ticks since the last other voter failed to take over.
+  raft::Ticks not_taken_over_for_ = 0;
+  // Ticks for which this replica has led without a current catalogue.
+  raft::Ticks without_catalogue_ = 0;
+
+  // The leader whose process has ended, its term, and when to campaign because of that.
+  std::optional<NodeId> ended_leader_;
+  Term ended_term_;
+  std::optional<std::int64_t> campaign_at_;
+  std::uint32_t campaigns_left_ = 0;
+};
+
+}  // namespace lignum::server

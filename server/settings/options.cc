@@ -1,0 +1,398 @@
+#include "server/settings/options.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "net/backup/store_url.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "storage/format/utf8.h"
+
+namespace lignum::server {
+
+namespace {
+
+using std::chrono::milliseconds;
+
+std::unexpected<Error> invalid(std::string why) {
+  return fail(Errc::kInvalidArgument, std::move(why));
+}
+
+// ---------------------------------------------------------------- kinds of settings
+
+// The TOML type of a printed value: text is quoted, the others are not.
+enum class Shape : std::uint8_t { kText, kNumber, kSwitch };
+
+// How a value is read and printed. Printed text parses back to the same value.
+struct Kind {
+  std::function<Result<void>(Options&, std::string_view)> parse;
+  std::function<std::string(const Options&)> print;
+  Shape shape = Shape::kText;
+};
+
+// `parse` returns a Result<T>, and `print` takes a T.
+template <class T>
+Kind value(T Options::* member, auto parse, auto print, Shape shape = Shape::kText) {
+  return {.parse = [=](Options& options, std::string_view text) -> Result<void> {
+            TRY_ASSIGN(parsed, parse(text));
+            options.*member = std::move(parsed);
+            return {};
+          },
+          .print = [=](const Options& options) { return std::string(print(options.*member)); },
+          .shape = shape};
+}
+
+// The same, or the word `none` for no value.
+template <class T>
+Kind value_or(std::string_view none, std::optional<T> Options::* member, auto parse, auto print) {
+  return value(
+      member,
+      [=](std::string_view text) -> Result<std::optional<T>> {
+        if (text == none) return std::optional<T>();
+        TRY_ASSIGN(parsed, parse(text));
+        return std::optional<T>(parsed);
+      },
+      [=](const std::optional<T>& held) { return held ? print(*held) : std::string(none); });
+}
+
+Kind text(std::string Options::* member, Result<void> (*check)(std::string_view) = nullptr) {
+  const auto parse = [check](std::string_view given) -> Result<std::string> {
+    if (check != nullptr) TRY(check(given));
+    return std::string(given);
+  };
+  return value(member, parse, std::identity());
+}
+
+Kind count(std::uint32_t Options::* member, std::uint32_t low, std::uint32_t high) {
+  const auto parse = [=](std::string_view text) -> Result<std::uint32_t> {
+    std::uint32_t number = 0;
+    const auto [rest, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+    const bool whole = error == std::errc{} && rest == text.data() + text.size();
+    if (whole && number >= low && number <= high) return number;
+    return invalid(fmt::format("'{}' is not a whole number from {} to {}", text, low, high));
+  };
+  return value(
+      member, parse, [](std::uint32_t number) { return std::to_string(number); }, Shape::kNumber);
+}
+
+Kind yes_or_no(bool Options::* member) {
+  const auto parse = [](std::string_view text) -> Result<bool> {
+    if (text == "true" || text == "false") return text == "true";
+    return invalid(fmt::format("'{}' is neither true nor false", text));
+  };
+  return value(member, parse, [](bool on) { return on ? "true" : "false"; }, Shape::kSwitch);
+}
+
+// ---------------------------------------------------------------- what each one allows
+
+Result<void> check_address(std::string_view text) {
+  TRY(parse_host_port(text));
+  return {};
+}
+
+// Nothing stands for none, so that --print-config can be read back.
+Result<void> check_optional_address(std::string_view text) {
+  return text.empty() ? Result<void>() : check_address(text);
+}
+
+Result<void> check_http(std::string_view text) {
+  return text == "auto" || text == "off" ? Result<void>() : check_address(text);
+}
+
+Result<void> check_data(std::string_view text) {
+  if (text.empty()) return invalid("the data directory needs a name");
+  return {};
+}
+
+Result<void> check_backup_to(std::string_view text) {
+  if (!text.empty()) TRY(net::check_store_url(std::string(text)));
+  return {};
+}
+
+// In the order of LogFormat.
+constexpr std::array<std::string_view, 3> kLogFormats = {"human", "json", "logfmt"};
+
+Result<std::size_t> place_in(std::span<const std::string_view> words, std::string_view text) {
+  const auto found = std::ranges::find(words, text);
+  if (found != words.end()) return static_cast<std::size_t>(found - words.begin());
+  return invalid(fmt::format("'{}' is not one of {}", text, fmt::join(words, ", ")));
+}
+
+Result<void> check_log_level(std::string_view text) {
+  TRY(place_in(kLogLevels, text));
+  return {};
+}
+
+Result<LogFormat> parse_log_format(std::string_view text) {
+  TRY_ASSIGN(place, place_in(kLogFormats, text));
+  return static_cast<LogFormat>(place);
+}
+
+std::string_view print_log_format(LogFormat format) {
+  return kLogFormats.at(static_cast<std::size_t>(format));
+}
+
+template <class T>
+Result<T> at_least(Result<T> parsed, T least, std::string why) {
+  if (parsed && *parsed < least) return invalid(std::move(why));
+  return parsed;
+}
+
+Result<milliseconds> parse_replace_after(std::string_view text) {
+  return at_least(parse_period(text), milliseconds(10'000),
+                  "a node that restarts would be replaced; write 10s or more");
+}
+
+Result<milliseconds> parse_retention(std::string_view text) {
+  return at_least(parse_period(text), milliseconds(1),
+                  "a retention of 0 would keep nothing; write forever for no limit");
+}
+
+Result<std::uint64_t> parse_retention_bytes(std::string_view text) {
+  return at_least(parse_size(text), std::uint64_t{1},
+                  "a retention of 0 bytes would keep nothing; write unlimited for no limit");
+}
+
+Result<std::uint64_t> parse_memory(std::string_view text) {
+  return at_least(parse_size(text), std::uint64_t{64} << 20,
+                  "a node needs at least 64MiB; write more, or auto");
+}
+
+Result<milliseconds> parse_backup_period(std::string_view text) {
+  TRY_ASSIGN(period, parse_period(text));
+  if (period >= std::chrono::seconds(1) && period <= std::chrono::days(36500)) return period;
+  return invalid(fmt::format("'{}' is not between 1s and 36500d", text));
+}
+
+Result<std::uint64_t> parse_backup_rate(std::string_view text) {
+  return at_least(parse_rate(text), std::uint64_t{64} << 10, "write 64KiB/s or more, or unlimited");
+}
+
+std::string print_rate(std::uint64_t bytes) { return exact_size(bytes) + "/s"; }
+
+// ---------------------------------------------------------------- all settings
+
+struct Setting {
+  std::string_view name;
+  Kind kind;
+  std::string_view help;
+};
+
+const std::vector<Setting>& settings_table() {
+  // NOLINTBEGIN(modernize-use-designated-initializers): a table.
+  static const std::vector<Setting> kSettings = {
+      {"listen", text(&Options::listen, check_address),
+       "address to serve clients on (HOST:PORT; port 0: any free one)"},
+      {"http", text(&Options::http, check_http),
+       "address to serve HTTP on (HOST:PORT), off, or auto: port 7402 beside 7400"},
+      {"data", text(&Options::data, check_data), "data directory; created if it does not exist"},
+      {"join", text(&Options::join, check_optional_address),
+       "join the cluster of this node (HOST:PORT)"},
+      {"token_file", text(&Options::token_file),
+       "copy of the file 'token' of another node's data directory, to join it"},
+      {"advertise", text(&Options::advertise, check_optional_address),
+       "address by which others reach this node (default: listen)"},
+      {"zone", text(&Options::zone),
+       "rack or data centre of this node: replicas are spread over zones"},
+      {"insecure", yes_or_no(&Options::insecure),
+       "serve everybody, without encryption and login: for networks you trust entirely"},
+      {"groups", count(&Options::groups, 1, 1024), "data groups of a new data directory (1-1024)"},
+      {"lanes", count(&Options::lanes, 0, 256),
+       "threads that run connections and groups; 0: one fewer than cores"},
+      {"flush_workers", count(&Options::flush_workers, 1, 256),
+       "threads that write and sync (1-256)"},
+      {"port_file", text(&Options::port_file), "write the bound port to this file once serving"},
+      {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),
+       "rebuild the replicas of a node that is silent for so long (10s or more)"},
+      {"tls.certificate", text(&Options::tls_certificate),
+       "certificate for browsers, curl and others (PEM); default: the cluster signs one"},
+      {"tls.key", text(&Options::tls_key), "key of tls.certificate (PEM, without a password)"},
+      {"tls.names", text(&Options::tls_names),
+       "more names of this node for the certificate that the cluster signs (A,B)"},
+      {"log.level", text(&Options::log_level, check_log_level),
+       "trace, debug, info, warn or error"},
+      {"log.format", value(&Options::log_format, parse_log_format, print_log_format),
+       "human, json or logfmt"},
+      {"streams.shards", count(&Options::stream_shards, 1, 1024),
+       "default number of shards of a new stream (1-1024)"},
+      {"streams.retention",
+       value_or("forever", &Options::stream_retention, parse_retention, exact_period),
+       "default age at which records are deleted (7d, 12h ... or forever)"},
+      {"streams.retention_bytes",
+       value_or("unlimited", &Options::stream_retention_bytes, parse_retention_bytes, exact_size),
+       "default size above which a stream's oldest records are deleted (or unlimited)"},
+      {"backup.to", text(&Options::backup_to, check_backup_to),
+       "make backups in this directory, or in s3://BUCKET/PATH; the same on all nodes"},
+      {"backup.every", value(&Options::backup_every, parse_backup_period, exact_period),
+       "time from one backup to the next"},
+      {"backup.keep", value_or("forever", &Options::backup_keep, parse_backup_period, exact_period),
+       "age at which backups are deleted, except for the newest (or forever)"},
+      {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
+       "records that a backup reads in a second (such as 50MiB/s, or unlimited)"},
+      {"limits.connections", count(&Options::connections_max, 1, 65536),
+       "connections served at once (1-65536)"},
+      {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
+       "memory of the whole process (64MiB or more; auto: depends on the container)"},
+  };
+  // NOLINTEND(modernize-use-designated-initializers)
+  return kSettings;
+}
+
+const Setting* find_setting(std::string_view name) {
+  const auto found = std::ranges::find(settings_table(), name, &Setting::name);
+  return found == settings_table().end() ? nullptr : &*found;
+}
+
+std::string respell(std::string_view name, std::string_view prefix, char separator, bool upper) {
+  std::string out(prefix);
+  for (const char c : name) {
+    if (c == '.' || c == '_') {
+      out.push_back(separator);
+    } else {
+      out.push_back(upper ? static_cast<char>(std::toupper(static_cast<unsigned char>(c))) : c);
+    }
+  }
+  return out;
+}
+
+}  // namespace
+
+std::vector<SettingInfo> setting_infos() {
+  std::vector<SettingInfo> infos;
+  infos.reserve(settings_table().size());
+  for (const Setting& setting : settings_table()) {
+    infos.push_back({.name = setting.name,
+                     .flag = respell(setting.name, "--", '-', false),
+                     .variable = respell(setting.name, "LOGD_", '_', true),
+                     .help = setting.help,
+                     .is_switch = setting.kind.shape == Shape::kSwitch});
+  }
+  return infos;
+}
+
+Result<void> apply_setting(Settings& settings, std::string_view name, std::string_view value,
+                           const std::string& source) {
+  const Setting* setting = find_setting(name);
+  if (setting == nullptr) {
+    return fail(Errc::kInvalidArgument, fmt::format("{}: unknown setting '{}'", source, name));
+  }
+  const auto is_control = [](unsigned char c) { return c < 0x20 || c == 0x7F; };
+  if (!is_utf8(value) || std::ranges::any_of(value, is_control)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{}: {}: must be one line of UTF-8 text", source, name));
+  }
+  const Result<void> parsed = setting->kind.parse(settings.options, value);
+  if (!parsed) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{}: {}: {}", source, name, parsed.error().message()));
+  }
+  settings.sources.insert_or_assign(std::string(name), source);
+  return {};
+}
+
+std::size_t count_changed(const Options& options) {
+  const Options defaults;
+  return static_cast<std::size_t>(
+      std::ranges::count_if(settings_table(), [&options, &defaults](const Setting& setting) {
+        return setting.kind.print(options) != setting.kind.print(defaults);
+      }));
+}
+
+std::string print_config(const Settings& settings) {
+  std::string out;
+  std::string_view table;
+  for (const Setting& setting : settings_table()) {
+    std::string_view key = setting.name;
+    if (const auto dot = key.find('.'); dot != std::string_view::npos) {
+      if (key.substr(0, dot) != table) {
+        table = key.substr(0, dot);
+        out += fmt::format("\n[{}]\n", table);
+      }
+      key.remove_prefix(dot + 1);
+    }
+    std::string value = setting.kind.print(settings.options);
+    if (setting.kind.shape == Shape::kText) {
+      std::string quoted;
+      for (const char c : value) {
+        if (c == '"' || c == '\\') quoted.push_back('\\');
+        quoted.push_back(c);
+      }
+      value = fmt::format("\"{}\"", quoted);
+    }
+    const auto source = settings.sources.find(setting.name);
+    const std::string line = fmt::format("{} = {}", key, value);
+    out += fmt::format("{:<36} # {}\n", line,
+                       source == settings.sources.end() ? "default" : source->second);
+  }
+  return out;
+}
+
+Result<HostPort> parse_host_port(std::string_view text) {
+  const auto wrong = [text] {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not an address: write HOST:PORT, such as 127.0.0.1:7400, "
+                            "[::1]:7400 or localhost:7400",
+                            text));
+  };
+  const std::size_t colon = text.rfind(':');
+  if (colon == std::string_view::npos || colon == 0) return wrong();
+  std::string_view host = text.substr(0, colon);
+  const std::string_view port_text = text.substr(colon + 1);
+  if (host.starts_with('[') && host.ends_with(']')) {
+    host = host.substr(1, host.size() - 2);
+  } else if (host.contains(':')) {
+    return wrong();
+  }
+  std::uint16_t port = 0;
+  const auto [rest, error] =
+      std::from_chars(port_text.data(), port_text.data() + port_text.size(), port);
+  if (error != std::errc{} || rest != port_text.data() + port_text.size() || host.empty()) {
+    return wrong();
+  }
+  return HostPort{.host = std::string(host), .port = port};
+}
+
+bool is_loopback(std::string_view host) {
+  if (host == "localhost" || host == "::1") return true;
+  // 127.0.0.0/8, and nothing like 127.evil.example.
+  return host.starts_with("127.") &&
+         std::ranges::all_of(host, [](char c) { return c == '.' || (c >= '0' && c <= '9'); });
+}
+
+std::optional<HostPort> http_address(const Options& options) {
+  constexpr std::uint16_t kClientPort = 7400;
+  constexpr std::uint16_t kHttpPort = 7402;
+  if (options.http == "off") return std::nullopt;
+  if (options.http != "auto") return *parse_host_port(options.http);
+  if (parse_host_port(options.listen)->port != kClientPort) return std::nullopt;
+  return HostPort{.host = "127.0.0.1", .port = kHttpPort};
+}
+
+Result<void> validate(const Settings& settings) {
+  const Options& options = settings.options;
+  if (options.tls_certificate.empty() == options.tls_key.empty()) return {};
+  const std::string_view name = options.tls_key.empty() ? "tls.certificate" : "tls.key";
+  const auto source = settings.sources.find(name);
+  return fail(Errc::kInvalidArgument,
+              fmt::format("{}: {}: a certificate needs its key; set tls.certificate and tls.key",
+                          source == settings.sources.end() ? "default" : source->second, name));
+}
+
+}  // namespace lignum::server

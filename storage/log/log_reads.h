@@ -1,0 +1,88 @@
+#pragma once
+
+// The reading side of a SegmentedLog: where its entries are, in memory and on disk.
+
+#include <cstddef>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/log/kept_entries.h"
+#include "storage/log/log.h"
+#include "storage/log/log_mark.h"
+#include "storage/log/segment.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+// The newest batches of a log in memory, so that readers at the tail cause no disk reads. Payloads
+// are shared with the append path. Limited by size: the oldest batches are removed first, whatever
+// shard they belong to.
+class TailCache {
+ public:
+  explicit TailCache(std::size_t bytes_max) : bytes_max_(bytes_max) {}
+
+  // Adds the newest entry, which must be a kBatch entry.
+  void add(const Entry& entry);
+  // Removes everything. Called when the log is truncated.
+  void clear();
+
+  // Returns what `options` asks for, or nothing if options.from is below the first cached offset of
+  // the shard.
+  [[nodiscard]] std::optional<std::vector<Entry>> read(ShardKey shard,
+                                                       const ShardReadOptions& options) const;
+
+ private:
+  std::size_t bytes_max_;
+  std::size_t bytes_ = 0;
+  std::map<ShardKey, std::deque<Entry>> shards_;
+  // The shard of each cached entry, oldest first.
+  std::deque<ShardKey> order_;
+};
+
+// Memory that an entry is assumed to use in addition to its payload.
+inline constexpr std::size_t kCachedEntryBytes = 192;
+
+// What a log holds, and the searches in it. Each method is the one of Log with the same name: it
+// locates entries on the lane, and returns them or a plan that reads them on any thread.
+//
+// A part of SegmentedLog, which changes the members when it writes; used only on its lane.
+struct LogContents {
+  explicit LogContents(std::size_t tail_cache_bytes) : cache(tail_cache_bytes) {}
+
+  [[nodiscard]] const SegmentPtr& active() const { return segments.back(); }
+
+  [[nodiscard]] Index first_index() const;
+  [[nodiscard]] std::optional<LogId> id_at(Index index) const;
+  [[nodiscard]] std::unique_ptr<ReadPlan> read(Index from, Index to, std::size_t bytes_max) const;
+  [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
+                                                     const ShardReadOptions& options) const;
+  [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const;
+  [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const;
+  [[nodiscard]] Index index_at(TimeUs time) const;
+  [[nodiscard]] std::vector<ShardKey> shards() const;
+  [[nodiscard]] std::vector<LogMark> boundaries(std::size_t count_max) const;
+  [[nodiscard]] MarkSearch find_mark(std::vector<LogMark> known) const;
+  [[nodiscard]] KeptRead read_kept(Index after, Index to, std::size_t bytes_max) const;
+
+  // In log order; the last one is active.
+  std::vector<SegmentPtr> segments;
+  // Of the active segment. Sealed ones have theirs in their footers.
+  SegmentIndex active_index;
+  std::shared_ptr<FooterCache> footers = std::make_shared<FooterCache>();
+  TailCache cache;
+  // The end of the log, and how much of it is flushed.
+  LogMark mark;
+  Index durable;
+
+ private:
+  [[nodiscard]] KeptSource kept_source() const;
+  // Null if the footer cannot be read.
+  [[nodiscard]] std::shared_ptr<const SegmentIndex> index_of(const SegmentPtr& segment) const;
+};
+
+}  // namespace lignum::storage

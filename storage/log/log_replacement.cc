@@ -1,0 +1,264 @@
+// How a SegmentedLog replaces its end: by a truncation, or by the staged log of a snapshot. Each is
+// one edit of the manifest, and no frame is overwritten (rule B3).
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/log.h"
+#include "storage/log/log_mark.h"
+#include "storage/log/log_stage.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment.h"
+#include "storage/log/segment_index.h"
+#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_writer.h"
+#include "storage/log/segmented_log.h"
+
+namespace lignum::storage {
+
+namespace {
+
+// Where a segment is cut so that it ends with an entry it holds.
+struct Cut {
+  LogMark mark;
+  std::uint64_t frames_end = 0;
+  // Of a sealed segment: its shorter self.
+  std::shared_ptr<SegmentIndex> index{};
+};
+
+// Returns the first entry above `last`.
+std::vector<IndexEntry>::const_iterator first_above(const SegmentIndex& index, Index last) {
+  return std::upper_bound(
+      index.entries().begin(), index.entries().end(), last,
+      [](Index wanted, const IndexEntry& entry) { return wanted < entry.index; });
+}
+
+// Everything that may fail; nothing has changed.
+Result<Cut> cut_point(const Segment& segment, const SegmentIndex& index, Index last_kept) {
+  const auto gone = first_above(index, last_kept);
+  CHECK(gone != index.entries().begin());
+  CHECK(gone != index.entries().end());
+  const IndexEntry& kept = *std::prev(gone);
+  CHECK(kept.index == last_kept);
+  const Location place{.position = kept.position, .bytes = kept.bytes};
+  TRY_ASSIGN(entry, segment.read_sound({&place, 1}, 1));
+  return Cut{.mark = mark_after(entry.front().header), .frames_end = gone->position};
+}
+
+Result<Cut> sealed_cut_point(FooterCache& footers, const SegmentPtr& segment, Index last_kept) {
+  TRY_ASSIGN(index, footers.get(*segment));
+  TRY_ASSIGN(cut, cut_point(*segment, *index, last_kept));
+  // Readers may still use the old Segment, also after the file of the new one was removed.
+  if (segment.use_count() > 1) TRY(segment->hold_open());
+  cut.index = std::make_shared<SegmentIndex>(*index);
+  cut.index->truncate_after(last_kept);
+  return cut;
+}
+
+SegmentPtr shortened(const Segment& sealed, Cut cut, Directory& directory) {
+  SegmentRecord record = sealed.record();
+  record.after = cut.mark;
+  record.frames_end = cut.frames_end;
+  record.cut = true;
+  auto shorter = std::make_shared<Segment>(sealed.owner(), record, directory);
+  shorter->seal(record, std::move(cut.index));
+  return shorter;
+}
+
+bool stays(const SegmentRecord& record, Index after) {
+  return record.sealed && record.after.id.index <= after;
+}
+
+// Creates the new active segment, replaces the manifest and removes the segments that are no longer
+// listed.
+class Restore final : public FlushJob {
+ public:
+  Restore(Directory& directory, std::shared_ptr<ManifestFile> manifest,
+          std::unique_ptr<LogStage> staged)
+      : directory_(directory), manifest_(std::move(manifest)), stage(std::move(staged)) {}
+
+  Result<void> run() override {
+    TRY(make_active());
+    for (const SegmentRecord& record : stage->records()) {
+      auto segment = std::make_shared<Segment>(
+          SegmentOwner{.group = header.incarnation, .node = header.node}, record, directory_);
+      TRY_ASSIGN(index, segment->load_index());
+      segment->seal(record, index);
+      segment->release();
+      segments.push_back(std::move(segment));
+    }
+    return manifest_->edit([this](Manifest& manifest) {
+      std::erase_if(manifest.segments, [this](const SegmentRecord& record) {
+        return !stays(record, stage->after().id.index);
+      });
+      manifest.segments.insert(manifest.segments.end(), stage->records().begin(),
+                               stage->records().end());
+      manifest.segments.push_back(active);
+      manifest.truncation = truncation;
+      manifest.next_segment = std::max(manifest.next_segment, next_segment);
+    });
+  }
+
+ private:
+  Result<void> make_active() {
+    const std::string name = segment_file_name(active.id);
+    TRY(directory_.open(name, OpenMode::kCreate));
+    TRY_ASSIGN(writer, directory_.open(name, OpenMode::kWriteSynced));
+    TRY_ASSIGN(reader, directory_.open(name, OpenMode::kRead));
+    files.writer = std::move(writer);
+    files.reader = std::move(reader);
+    AlignedBuffer bytes(active.file_bytes);
+    const AlignedBuffer block = encode_segment_header(header);
+    std::ranges::copy(block.bytes(), bytes.span().begin());
+    TRY(files.writer->write_at(0, bytes.bytes()));
+    TRY(files.writer->sync());
+    return directory_.sync();
+  }
+
+  Directory& directory_;
+  std::shared_ptr<ManifestFile> manifest_;
+
+ public:
+  std::unique_ptr<LogStage> stage;
+  SegmentHeader header;
+  SegmentRecord active;
+  std::uint64_t truncation = 0;
+  SegmentId next_segment;
+  // Set by run().
+  std::vector<SegmentPtr> segments;
+  SpareSegments::Spare files;
+};
+
+}  // namespace
+
+Result<void> SegmentedLog::truncate_after(Index last_kept) {
+  CHECK(last_kept <= contents_.mark.id.index);
+  if (last_kept == contents_.mark.id.index) return {};
+  CHECK(flushes_out_ == 0);
+  CHECK(staged_ == nullptr);
+  CHECK(!writer_->dirty());
+  CHECK(last_kept.next() >= first_index());
+  // This segment and all later ones are removed.
+  const auto gone = std::partition_point(contents_.segments.begin(), contents_.segments.end(),
+                                         [last_kept](const SegmentPtr& segment) {
+                                           return segment->record().before.id.index < last_kept;
+                                         });
+  const bool in_active = gone == contents_.segments.end();
+  const bool in_sealed = !in_active && (*gone)->record().before.id.index != last_kept;
+  Cut point;
+  if (in_active || in_sealed) {
+    TRY_ASSIGN(found, in_active
+                          ? cut_point(*contents_.active(), contents_.active_index, last_kept)
+                          : sealed_cut_point(*contents_.footers, *std::prev(gone), last_kept));
+    point = std::move(found);
+  }
+  staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest);
+  if (!mutant(Mutant::kCacheSurvivesTruncation)) contents_.cache.clear();
+  contents_.durable = std::min(contents_.durable, last_kept);
+  ++truncation_;
+  std::optional<SegmentRecord> cut;
+  std::vector<SegmentId> dropped;
+  std::vector<SegmentPtr> removed;
+  if (in_active) {
+    contents_.active_index.truncate_after(last_kept);
+    contents_.mark = point.mark;
+    cut = seal_active(point.frames_end);
+  } else {
+    const LogMark end = (*gone)->record().before;
+    removed.assign(gone, contents_.segments.end());
+    for (const SegmentPtr& segment : removed) dropped.push_back(segment->id());
+    contents_.segments.erase(gone, contents_.segments.end());
+    contents_.active_index = {};
+    contents_.mark = in_sealed ? point.mark : end;
+    if (in_sealed) {
+      contents_.segments.back() =
+          shortened(*contents_.active(), std::move(point), files_.directory);
+      staged_->sealed.push_back(contents_.active());
+      cut = contents_.active()->record();
+    }
+  }
+  begin_segment([cut, dropped, truncation = truncation_](Manifest& manifest) {
+    manifest.truncation = truncation;
+    std::erase_if(manifest.segments, [&dropped](const SegmentRecord& record) {
+      return std::find(dropped.begin(), dropped.end(), record.id) != dropped.end();
+    });
+    for (SegmentRecord& listed : manifest.segments) {
+      const bool told = !mutant(Mutant::kTruncationNotRecorded);
+      if (cut && told && listed.id == cut->id) listed = *cut;
+    }
+  });
+  for (SegmentPtr& segment : removed) staged_->remove(std::move(segment));
+  return {};
+}
+
+std::unique_ptr<LogStage> SegmentedLog::begin_stage(const LogMark& after) {
+  return std::make_unique<LogStage>(
+      LogStage::Parts{.directory = files_.directory,
+                      .group = files_.options.group,
+                      .incarnation = files_.options.incarnation,
+                      .node = files_.options.node,
+                      .segment_bytes = files_.options.segment_bytes_max},
+      after);
+}
+
+void SegmentedLog::extend(LogStage& stage) {
+  if (stage.needs_segment()) stage.give_segment(spares_.take_id());
+}
+
+std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<LogStage> stage) {
+  CHECK(flushes_out_ == 0);
+  CHECK(staged_ == nullptr);
+  CHECK(!writer_->dirty());
+  CHECK(!cleaner_.busy());
+  const SegmentId number = spares_.take_id();
+  auto job = std::make_unique<Restore>(files_.directory, files_.manifest, std::move(stage));
+  job->header = {.group = files_.options.group,
+                 .incarnation = files_.options.incarnation,
+                 .segment = number,
+                 .node = files_.options.node};
+  job->active = {
+      .id = number, .before = job->stage->mark(), .file_bytes = files_.options.segment_bytes_min};
+  job->truncation = truncation_ + 1;
+  job->next_segment = spares_.next_id();
+  ++flushes_out_;
+  spares_.on_flush_taken();
+  return job;
+}
+
+void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
+  CHECK(flushes_out_ == 1);
+  --flushes_out_;
+  auto& restore = dynamic_cast<Restore&>(*job);
+  const auto dropped =
+      std::ranges::partition_point(contents_.segments, [&](const SegmentPtr& segment) {
+        return stays(segment->record(), restore.stage->after().id.index);
+      });
+  std::vector<SegmentPtr> removed(dropped, contents_.segments.end());
+  contents_.segments.erase(dropped, contents_.segments.end());
+  files_.discard(std::move(removed));
+  contents_.segments.insert(contents_.segments.end(), restore.segments.begin(),
+                            restore.segments.end());
+  activate(restore.active, std::move(restore.files));
+  contents_.active_index = {};
+  contents_.cache.clear();
+  truncation_ = restore.truncation;
+  contents_.mark = restore.stage->mark();
+  contents_.durable = contents_.mark.id.index;
+  spares_.on_flushed(demand());
+}
+
+}  // namespace lignum::storage

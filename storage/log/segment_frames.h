@@ -1,0 +1,90 @@
+#pragma once
+
+// The frames in the file of a segment: the one way to walk over them, and the rule that tells a
+// torn tail from damage (rules B4). Pure.
+//
+// Three parts walk, and differ only in what they do at a bad frame. Recovery stops there
+// (scan_tail), a repair goes on to collect the sound frames (log_survey.h), and `logctl verify`
+// accounts for every byte (storage/scrub).
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+// A frame whose own checksum is right, and its place in the file and in the log.
+struct FoundFrame {
+  Frame frame;
+  std::uint64_t position = 0;
+  // Of an entry; not checked.
+  Bytes payload;
+  // The first entry that it stands for, or that follows a marker, and the group chain before that.
+  Index first;
+  Hash128 chain_before;
+  // The position in the log after it. Empty for a marker.
+  std::optional<LogMark> after;
+
+  [[nodiscard]] std::uint64_t end() const { return position + frame.bytes; }
+  // Null for a marker and a skip.
+  [[nodiscard]] const EntryHeader* entry() const { return std::get_if<EntryHeader>(&frame.body); }
+  [[nodiscard]] bool follows(const LogMark& mark) const {
+    return first == mark.id.index.next() && chain_before == mark.chain;
+  }
+  // False for an entry whose payload fails its checksum.
+  [[nodiscard]] bool intact() const {
+    return entry() == nullptr || payload_intact(*entry(), payload);
+  }
+};
+
+// The content of a segment's whole file. Borrows the bytes.
+struct SegmentFrames {
+  Bytes file;
+  SegmentId segment;
+
+  // Returns the frame at `position`, if there is one and it ends at or before `limit`.
+  [[nodiscard]] std::optional<FoundFrame> at(std::uint64_t position, std::uint64_t limit) const;
+  // Returns the first position after `position` at which a frame begins, even one that is cut off.
+  // `end` if there is none before it.
+  [[nodiscard]] std::uint64_t next(std::uint64_t position, std::uint64_t end) const;
+};
+
+struct TailScan {
+  // The good frames, from the first one up to the first bad position.
+  SegmentIndex index;
+  // The position in the log after them, and in the file.
+  LogMark mark;
+  std::uint64_t end = 0;
+  // Everything below this position was flushed, as the frames state. At least kFramesStart.
+  std::uint64_t flushed = 0;
+  // End of the newest marker; 0 if there is none.
+  std::uint64_t marked_end = 0;
+  // Position after the last byte that is not zero; `end` if only zeros follow.
+  std::uint64_t content_end = 0;
+  // If not empty: later bytes prove that the bytes at `end` were once flushed, so this is damage.
+  // The text says which bytes prove it.
+  std::string damage;
+
+  [[nodiscard]] bool torn() const { return damage.empty() && content_end > end; }
+};
+
+// `bytes` is the whole file of the active segment, and `record` its entry in the manifest.
+[[nodiscard]] TailScan scan_tail(Bytes bytes, const SegmentRecord& record,
+                                 GroupIncarnation incarnation);
+
+// Returns the proof that the bad frame at `position` was once flushed, as a clause for a message.
+// Empty if there is no proof.
+[[nodiscard]] std::string proof_of_flush(Bytes bytes, SegmentId segment, std::uint64_t position);
+
+// Returns the position after the last byte that is not zero, but at least `from`.
+[[nodiscard]] std::uint64_t content_end(Bytes bytes, std::uint64_t from);
+
+}  // namespace lignum::storage
