@@ -27,6 +27,7 @@
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
+#include "net/client/producer_batch.h"
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"
 #include "net/intake/record_intake.h"
@@ -198,7 +199,7 @@ class Output {
   Terminal& terminal_;
 };
 
-class Appender {
+class Appender final : AppendListener {
  public:
   // `shards`: how many the stream has.
   Appender(Session& session, const AppendOptions& options, std::size_t shards)
@@ -374,33 +375,41 @@ class Appender {
     while (!tally_.wait_below(kOutstandingMax, kLookEvery)) {
       if (interrupted()) return fail(Errc::kCancelled, "interrupted");
     }
-    const SentItem sent = tally_.start(file, item);
-    const auto done = [this, sent](const Result<AppendAck>& outcome) {
-      if (outcome && options_.json_acks) {
-        output_.data(ack_json(options_.stream, *outcome, sent.item));
-      }
-      // Before it is counted: nobody waits for more than the last outcome.
-      if (!outcome) failure_.ring();
-      const bool idle = tally_.finish(sent, outcome);
-      // Whoever waits for these acks has sent nothing that is still to be acknowledged.
-      if (idle && options_.json_acks) output_.flush();
-    };
-    auto queued = session_.client.append(options_.stream, record, done);
+    const std::uint64_t tag = tally_.start(file, item);
+    const std::vector<FieldView> fields = net::fields_of(record);
+    const BorrowedRecord view = net::borrow(record, fields);
+    auto queued = session_.client.append_view(options_.stream, view, *this, tag);
     while (!queued && queued.error().code() == Errc::kOverloaded) {
       // The client's buffer is full: it empties as batches are acknowledged.
       static_cast<void>(session_.client.flush_for(kLookEvery));
       if (interrupted()) queued = fail(Errc::kCancelled, "interrupted");
-      if (!interrupted()) queued = session_.client.append(options_.stream, record, done);
+      if (!interrupted()) queued = session_.client.append_view(options_.stream, view, *this, tag);
     }
     if (queued) return {};
     const bool refused = queued.error().code() != Errc::kCancelled;
     if (refused && options_.from_pipe) {
       // Only this record is lost, not the rest of the pipe.
-      static_cast<void>(tally_.finish(sent, std::unexpected(queued.error())));
+      static_cast<void>(tally_.finish({&tag, 1}, std::unexpected(queued.error())));
       return {};
     }
-    tally_.withdraw();
+    tally_.withdraw(tag);
     return queued;
+  }
+
+  // On the client's thread.
+  void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override {
+    if (first && options_.json_acks) {
+      AppendAck ack = *first;
+      for (const std::uint64_t tag : tags) {
+        output_.data(ack_json(options_.stream, ack, tally_.item(tag).item));
+        ack.offset = ack.offset + 1;
+      }
+    }
+    // Before it is counted: nobody waits for more than the last outcome.
+    if (!first) failure_.ring();
+    const bool idle = tally_.finish(tags, first);
+    // Whoever waits for these acks has sent nothing that is still to be acknowledged.
+    if (idle && options_.json_acks) output_.flush();
   }
 
   Session& session_;

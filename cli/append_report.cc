@@ -46,23 +46,40 @@ AppendTally::Progress AppendTally::progress() {
           .first_error = counts_.first_error};
 }
 
-SentItem AppendTally::start(std::size_t file, std::size_t item) {
+std::uint64_t AppendTally::start(std::size_t file, std::size_t item) {
   const MutexLock lock(mutex_);
-  return {.number = started_++, .file = file, .item = item};
+  if (free_tags_.empty()) {
+    free_tags_.push_back(items_.size());
+    items_.emplace_back();
+  }
+  const std::uint64_t tag = free_tags_.back();
+  free_tags_.pop_back();
+  items_.at(tag) = {.number = started_++, .file = file, .item = item};
+  return tag;
 }
 
-void AppendTally::withdraw() {
+SentItem AppendTally::item(std::uint64_t tag) {
+  const MutexLock lock(mutex_);
+  return items_.at(tag);
+}
+
+void AppendTally::withdraw(std::uint64_t tag) {
   const MutexLock lock(mutex_);
   --started_;
+  free_tags_.push_back(tag);
 }
 
-bool AppendTally::finish(const SentItem& sent, const Result<AppendAck>& outcome) {
+bool AppendTally::finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome) {
   const MutexLock lock(mutex_);
-  ++finished_;
-  if (outcome) {
-    ++counts_.acknowledged;
-    last_acknowledged_ = std::max(last_acknowledged_, sent.number);
-  } else {
+  finished_ += tags.size();
+  free_tags_.insert(free_tags_.end(), tags.begin(), tags.end());
+  for (const std::uint64_t tag : tags) {
+    const SentItem& sent = items_.at(tag);
+    if (outcome) {
+      ++counts_.acknowledged;
+      last_acknowledged_ = std::max(last_acknowledged_, sent.number);
+      continue;
+    }
     const bool unknown = outcome.error().outcome_unknown();
     counts_.any_unknown = counts_.any_unknown || unknown;
     if (counts_.failed.size() + counts_.unknown.size() < kRememberedMax) {

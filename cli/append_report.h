@@ -67,13 +67,15 @@ class AppendTally {
   // Waits until fewer than `most` records are without an outcome. Returns false after `patience`.
   [[nodiscard]] bool wait_below(std::uint64_t most, std::chrono::milliseconds patience)
       EXCLUDES(mutex_);
-  // Numbers an item that is about to be sent.
-  [[nodiscard]] SentItem start(std::size_t file, std::size_t item) EXCLUDES(mutex_);
+  // Numbers an item that is about to be sent. Returns the tag that stands for it until it is
+  // withdrawn or finished.
+  [[nodiscard]] std::uint64_t start(std::size_t file, std::size_t item) EXCLUDES(mutex_);
+  [[nodiscard]] SentItem item(std::uint64_t tag) EXCLUDES(mutex_);
   // Removes the item that was started last: the client did not accept it, so it will have no
   // outcome.
-  void withdraw() EXCLUDES(mutex_);
-  // Returns true if all started records now have an outcome.
-  [[nodiscard]] bool finish(const SentItem& sent, const Result<AppendAck>& outcome)
+  void withdraw(std::uint64_t tag) EXCLUDES(mutex_);
+  // Counts the outcome of one batch. Returns true if all started records now have an outcome.
+  [[nodiscard]] bool finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome)
       EXCLUDES(mutex_);
 
   [[nodiscard]] Counts counts() EXCLUDES(mutex_);
@@ -87,6 +89,9 @@ class AppendTally {
   std::uint64_t finished_ GUARDED_BY(mutex_) = 0;
   std::uint64_t last_acknowledged_ GUARDED_BY(mutex_) = 0;
   Counts counts_ GUARDED_BY(mutex_);
+  // By tag, and the tags that stand for nothing now.
+  std::vector<SentItem> items_ GUARDED_BY(mutex_);
+  std::vector<std::uint64_t> free_tags_ GUARDED_BY(mutex_);
 };
 
 struct ItemList {

@@ -81,10 +81,9 @@ class Reader {
         query_(std::move(wanted)),
         asked_(query_.asked_fields()),
         context_(options.context) {
-    // The library finds the last N of what is there now. Those before a time, or with what
-    // surrounds them, are kept here.
-    const bool counted =
-        options.start.kind == TailStart::Kind::kLast && (options.until || options.context.any());
+    // The library finds the last N records. But what surrounds a match, and the last N since a time
+    // or an offset, are known only when all is read. Their text is kept here until then.
+    const bool counted = options.start.kind == TailStart::Kind::kLast && options.context.any();
     keep_last_ = counted || options.last_max.has_value();
     keep_max_ = options.last_max.value_or(options.start.count);
   }

@@ -179,7 +179,6 @@ Result<void> LimitLoad::close_batch(Lane& lane) {
   TRY_ASSIGN(bytes, lane.builder.build(std::nullopt, workload_.compression));
   lane.closed.push_back(
       {.bytes = Payload(std::move(bytes)), .started = std::exchange(lane.gathering, {})});
-  lane.builder.clear();
   return {};
 }
 

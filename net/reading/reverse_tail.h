@@ -22,6 +22,9 @@ namespace lignum {
 // window grows while it has few records, and is read again with a quarter of its length if its
 // records need more than kWindowBytesMax. The shortest one, a microsecond, has at most a batch for
 // each group.
+//
+// TailStart::kLast searches by windows, too, but needs the number of records beforehand and keeps
+// only their positions. A reader that goes backwards may stop anywhere, and needs the records.
 class ReverseTail final : public Tail {
  public:
   static constexpr std::size_t kWindowBytesMax = std::size_t{16} << 20;

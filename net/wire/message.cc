@@ -154,11 +154,11 @@ Result<std::optional<ReceivedMessage>> MessageReader::next() {
 
 Payload MessageReader::cut_payload(std::size_t at, std::size_t bytes) {
   if (bytes == 0) return {};
-  const Bytes view(buffer_.get() + at, bytes);
+  const std::span view(buffer_.get() + at, bytes);
   // A slice keeps the whole buffer alive, so copy small payloads.
   if (bytes < kCopyMax || bytes < capacity_ / 4) return Payload::copy_of(view);
   shared_ = true;
-  return {buffer_, view};
+  return Payload::cut_from(buffer_, view);
 }
 
 void MessageReader::release() {

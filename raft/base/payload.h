@@ -1,7 +1,8 @@
 #pragma once
 
-// Immutable, shared bytes, such as the record batch of an entry on its way from the socket to the
-// disk and back. Copies share the bytes; a slice keeps them alive. Safe to read from any thread.
+// Shared bytes, such as the record batch of an entry on its way from the socket to the
+// disk and back. Copies share the bytes; a slice keeps them alive. Bytes that are
+// shared never change, so any thread may read them.
 
 #include <cstddef>
 #include <memory>
@@ -17,12 +18,22 @@ class Payload {
  public:
   Payload() = default;
   // Takes the vector's bytes without copying them.
-  explicit Payload(std::vector<std::byte> bytes)
-      : owner_(std::make_shared<const std::vector<std::byte>>(std::move(bytes))),
-        view_(view_of(owner_)) {}
+  explicit Payload(std::vector<std::byte> bytes) {
+    auto held = std::make_shared<std::vector<std::byte>>(std::move(bytes));
+    view_ = *held;
+    alone_ = held->data();
+    owner_ = std::move(held);
+  }
   // `owner` keeps the bytes of `view` alive.
   Payload(std::shared_ptr<const void> owner, Bytes view) : owner_(std::move(owner)), view_(view) {}
 
+  // The same for a part of a buffer that nobody else reads or writes any more.
+  [[nodiscard]] static Payload cut_from(std::shared_ptr<void> buffer, std::span<std::byte> part) {
+    // A count of its own, which tells who else has this part.
+    Payload payload(std::make_shared<std::shared_ptr<void>>(std::move(buffer)), part);
+    payload.alone_ = part.data();
+    return payload;
+  }
   [[nodiscard]] static Payload copy_of(Bytes bytes) {
     return Payload(std::vector<std::byte>(bytes.begin(), bytes.end()));
   }
@@ -35,14 +46,18 @@ class Payload {
     return Payload(owner_, view_.subspan(offset, length));
   }
 
- private:
-  static Bytes view_of(const std::shared_ptr<const void>& owner) {
-    const auto& bytes = *static_cast<const std::vector<std::byte>*>(owner.get());
-    return Bytes(bytes.data(), bytes.size());
+  // Returns the bytes for a change that no other Payload sees: they are copied first, unless this
+  // one alone has them. Valid until this Payload is copied or sliced.
+  [[nodiscard]] std::span<std::byte> unshare() {
+    if (alone_ == nullptr || owner_.use_count() != 1) *this = copy_of(view_);
+    return {alone_, view_.size()};
   }
 
+ private:
   std::shared_ptr<const void> owner_;
   Bytes view_;
+  // The start of view_, if only those who share owner_ have these bytes.
+  std::byte* alone_ = nullptr;
 };
 
 }  // namespace lignum

@@ -43,22 +43,6 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::size_t kCopyBelowBytes = std::size_t{16} << 10;
-
-// The batch with its base offset filled in. A small batch is copied, so that it does not keep the
-// connection's read buffer alive; a large one is the request's own buffer and is patched in place.
-Payload with_base_offset(const Payload& batch, Offset base) {
-  if (batch.size() < kCopyBelowBytes) {
-    std::vector<std::byte> copy(batch.bytes().begin(), batch.bytes().end());
-    patch_base_offset(copy, base);
-    return Payload(std::move(copy));
-  }
-  // The bytes lie in a buffer that was made for this request and that nobody else looks at.
-  auto* const bytes = const_cast<std::byte*>(batch.bytes().data());
-  patch_base_offset(std::span(bytes, batch.size()), base);
-  return batch;
-}
-
 Refusal not_applied(Fate fate) {
   if (fate == Fate::kLost || mutant(Mutant::kUnknownCalledFailed)) {
     return {.error = Error(Errc::kNotLeader, "the entry was replaced and never happened")};
@@ -148,7 +132,7 @@ void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
   disk_full_ = room == storage::Room::kNoSpace;
   switch (room) {
     case storage::Room::kReady:
-      return admit(request, std::move(reply));
+      return admit(std::move(request), std::move(reply));
     case storage::Room::kPreparing:
       if (const auto stall = replica_.checkpoint_stall()) return reply(refuse(*stall));
       return enqueue(std::move(request), std::move(reply));
@@ -183,7 +167,7 @@ void DataGroup::drain_queue(const Now& now) {
     } else if (room == storage::Room::kPreparing) {
       next.reply(refuse(*stall));
     } else if (room == storage::Room::kReady) {
-      admit(next.request, std::move(next.reply));
+      admit(std::move(next.request), std::move(next.reply));
     } else {
       disk_full_ = room == storage::Room::kNoSpace;
       next.reply(refuse(replica_.room_error()));
@@ -197,13 +181,13 @@ void DataGroup::refuse_queue(const Refusal& refusal) {
   for (Queued& each : all) each.reply(std::unexpected(refusal));
 }
 
-void DataGroup::admit(const AppendRequest& request, Reply<AppendOutcome> reply) {
+void DataGroup::admit(AppendRequest request, Reply<AppendOutcome> reply) {
   if (!replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
     return reply(refuse(Errc::kOverloaded, "too many appends wait in this group; retry"));
   }
   const AdmissionVerdict verdict = admission_.decide(admission_request(request));
   if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
-    return propose_batch(request, std::move(reply), admitted->base_offset);
+    return propose_batch(std::move(request), std::move(reply), admitted->base_offset);
   }
   if (const auto* applied = std::get_if<DuplicateApplied>(&verdict)) {
     return reply(duplicate_of(applied->original));
@@ -214,11 +198,11 @@ void DataGroup::admit(const AppendRequest& request, Reply<AppendOutcome> reply) 
   refuse_when_applied(std::get<Refused>(verdict), request, std::move(reply));
 }
 
-void DataGroup::propose_batch(const AppendRequest& request, Reply<AppendOutcome> reply,
-                              Offset base) {
+void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base) {
   const BatchSummary& summary = request.summary;
   Entry entry;
-  entry.payload = with_base_offset(request.batch, base);
+  entry.payload = std::move(request.batch);
+  patch_base_offset(entry.payload.unshare(), base);
   entry.header.kind = EntryKind::kBatch;
   entry.header.shard = request.shard;
   entry.header.base_offset = base;

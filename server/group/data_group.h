@@ -115,8 +115,8 @@ class DataGroup final : public Group {
   void drain_queue(const Now& now);
   void refuse_queue(const Refusal& refusal);
   // Decides about an append and proposes it. The log has room for it.
-  void admit(const AppendRequest& request, Reply<AppendOutcome> reply);
-  void propose_batch(const AppendRequest& request, Reply<AppendOutcome> reply, Offset base);
+  void admit(AppendRequest request, Reply<AppendOutcome> reply);
+  void propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base);
   void refuse_when_applied(const Refused& refused, const AppendRequest& request,
                            Reply<AppendOutcome> reply);
   [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;

@@ -102,9 +102,10 @@ Result<void> BatchBuilder::add(const RecordInput& record) {
     max_timestamp_ = record.timestamp;
   }
   max_timestamp_ = std::max(max_timestamp_, record.timestamp);
-  const std::size_t at = records_.size();
-  records_.resize(at + sizes.total);
-  RecordWriter writer(std::span(records_).subspan(at));
+  const std::size_t at = batch_.size();
+  if (empty()) batch_.reserve(expected_bytes_);
+  batch_.resize(at + sizes.total);
+  RecordWriter writer(std::span(batch_).subspan(at));
   writer.varint(static_cast<std::int64_t>(sizes.body));
   writer.byte(0);
   writer.varint(delta);
@@ -122,23 +123,21 @@ Result<void> BatchBuilder::add(const RecordInput& record) {
 }
 
 Result<std::vector<std::byte>> BatchBuilder::build(const std::optional<ProducerStamp>& producer,
-                                                   Codec codec) const {
+                                                   Codec codec) {
   CHECK(!empty());
-  Bytes records = records_;
-  std::vector<std::byte> compressed;
+  expected_bytes_ = batch_.size();
   if (codec != Codec::kNone) {
-    TRY_ASSIGN(smaller, compress(codec, records_));
-    compressed = std::move(smaller);
-    if (compressed.size() < records.size()) {
-      records = compressed;
+    TRY_ASSIGN(smaller, compress(codec, Bytes(batch_).subspan(kBatchHeaderBytes)));
+    if (kBatchHeaderBytes + smaller.size() < batch_.size()) {
+      batch_.resize(kBatchHeaderBytes);
+      batch_.insert(batch_.end(), smaller.begin(), smaller.end());
     } else {
       codec = Codec::kNone;
     }
   }
-  std::vector<std::byte> batch;
-  batch.reserve(kBatchHeaderBytes + records.size());
-  batch.resize(kBatchHeaderBytes);
-  batch.insert(batch.end(), records.begin(), records.end());
+  // A small batch must not keep a large buffer while it waits for its acknowledgement.
+  const bool fills = batch_.size() >= batch_.capacity() / 2;
+  std::vector<std::byte> batch = fills ? std::exchange(batch_, {}) : batch_;
   // The length field counts the bytes after it.
   store_be<std::int32_t>(batch, 8, static_cast<std::int32_t>(batch.size() - 12));
   store_be<std::int32_t>(batch, 12, -1);
@@ -152,11 +151,12 @@ Result<std::vector<std::byte>> BatchBuilder::build(const std::optional<ProducerS
   store_be<std::int32_t>(batch, 53, producer ? producer->base_sequence : -1);
   store_be<std::int32_t>(batch, 57, static_cast<std::int32_t>(record_count_));
   store_be<std::uint32_t>(batch, 17, crc32c(Bytes(batch).subspan(kBatchHashedFrom)));
+  clear();
   return batch;
 }
 
 void BatchBuilder::clear() {
-  records_.clear();
+  batch_.resize(kBatchHeaderBytes);
   record_count_ = 0;
 }
 

@@ -19,8 +19,9 @@
 namespace lignum {
 
 // Collects records into one batch and encodes them immediately. Used by one thread at a time.
-// Borrows nothing after add() returns. Reusable: build() does not change the builder, and clear()
-// empties it but keeps its memory.
+// Borrows nothing after add() returns. Reusable: build() and clear() empty it.
+//
+// Records are encoded behind room for the header, so that buffer becomes the batch without a copy.
 class BatchBuilder {
  public:
   explicit BatchBuilder(const BatchLimits& limits = {}) : limits_(limits) {}
@@ -34,16 +35,16 @@ class BatchBuilder {
   [[nodiscard]] std::uint32_t record_count() const { return record_count_; }
   [[nodiscard]] bool empty() const { return record_count_ == 0; }
   // Size of the batch so far, header included, before compression. 61 if it is empty.
-  [[nodiscard]] std::size_t bytes() const { return kBatchHeaderBytes + records_.size(); }
+  [[nodiscard]] std::size_t bytes() const { return batch_.size(); }
   // The exact value that bytes() would have after add(record).
   [[nodiscard]] std::size_t bytes_with(const RecordInput& record) const;
 
   // Returns the finished batch, with base offset 0, leader epoch -1 and the CRC. If compression
   // does not make the records smaller, they are stored with codec none. Without `producer` the
-  // producer fields are -1. The builder must not be empty (CHECKed). Fails only if compress()
-  // fails.
+  // producer fields are -1. The builder must not be empty (CHECKed). It is empty afterwards,
+  // unless compress() fails.
   [[nodiscard]] Result<std::vector<std::byte>> build(const std::optional<ProducerStamp>& producer,
-                                                     Codec codec) const;
+                                                     Codec codec);
 
   void clear();
 
@@ -55,7 +56,9 @@ class BatchBuilder {
   [[nodiscard]] Sizes sizes_of(const RecordInput& record) const;
 
   BatchLimits limits_;
-  std::vector<std::byte> records_;
+  std::vector<std::byte> batch_ = std::vector<std::byte>(kBatchHeaderBytes);
+  // The size of the last batch: the next one probably needs as much.
+  std::size_t expected_bytes_ = 0;
   std::uint32_t record_count_ = 0;
   TimeMs base_timestamp_ = 0;
   TimeMs max_timestamp_ = 0;
