@@ -193,6 +193,9 @@ bool Folders::open_rotated(const fs::path& path, const IsWanted& is_wanted,
     if (!is_rotated_name(path, other) || is_compressed(*name)) continue;
     const auto facts = facts_of(other);
     if (!facts || !is_wanted(*facts)) continue;
+    // A rotation may have renamed it since it was opened under the name before.
+    const auto is_same = [&](const Found& earlier) { return earlier.facts.id == facts->id; };
+    if (std::ranges::any_of(found, is_same)) continue;
     auto file = LogFile::open(other);
     if (!file) continue;
     const FileFacts opened = file->facts();

@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/follow/folders.h"
 #include "cli/follow/follow_state.h"
 #include "cli/follow/followed_file.h"
 #include "cli/follow/log_file.h"
@@ -28,6 +29,7 @@
 #include "net/intake/record_input.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "tests/storage/temporary_directory.h"
 
 namespace lignum::cli {
 namespace {
@@ -198,6 +200,15 @@ TEST_F(FollowLines, KubernetesNamesTheirContainerInThePath) {
   EXPECT_THAT(fields,
               ElementsAre("pod=mine", "file=" + path_, testing::StartsWith("file_position="),
                           "namespace=shop", "container=web", "stream=stdout"));
+}
+
+// A listing sees a file twice if a rotation renames it meanwhile. Two links show the same.
+TEST(Folders, ARotatedFileIsFoundOnceUnderTwoNames) {
+  const TemporaryDirectory folder;
+  const std::string log = folder.path() + "/app.log";
+  std::ofstream(log + ".1") << "line\n";
+  std::filesystem::create_hard_link(log + ".1", log + ".2");
+  EXPECT_EQ(Folders().rotated(log, [](const FileFacts&) { return true; }).size(), 1U);
 }
 
 }  // namespace
