@@ -77,7 +77,7 @@ Result<raft::ConfigAt> ConfiguredState::decode(std::string_view value) {
 
 void ConfiguredState::reset() {
   config_ = first_;
-  changed_ = false;
+  changed_ = true;
   machine_.reset();
 }
 

@@ -16,9 +16,9 @@ namespace lignum::server {
 // A deterministic state machine over the committed entries of one group.
 //
 // The state is an ordered set of key-value pairs. A checkpoint (LevelDB) gets the pairs that
-// changed since the previous one, an image gets all of them, and restore() reads both. Called only
-// from the replica's lane. Must not read a clock, the routing table or anything else that is not in
-// the log.
+// changed since the previous one, so that the store and these changes are always the whole state.
+// Called only from the replica's lane. Must not read a clock, the routing table or anything else
+// that is not in the log.
 class StateMachine {
  public:
   virtual ~StateMachine() = default;
@@ -73,7 +73,8 @@ class ConfiguredState final : public StateMachine {
   StateMachine& machine_;
   raft::ConfigAt first_;
   raft::ConfigAt config_;
-  bool changed_ = false;
+  // At first, too: a store may lack the pair, and every image needs it.
+  bool changed_ = true;
 };
 
 }  // namespace lignum::server

@@ -242,7 +242,7 @@ void Retainer::give_back(const Now& now) {
     return;
   }
   next_clean_ = now.monotonic_us + kCleanEveryUs;
-  if (replica_.checkpoints().durable_checkpoint() < replica_.applied().index) {
+  if (!replica_.imaged()) {
     // One that failed gave nothing back: the next is in its place.
     if (!replica_.checkpoint_failed()) --rounds_left_;
     replica_.checkpoint();

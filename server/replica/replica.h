@@ -222,9 +222,9 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   // taken over. Nothing else may be called after it.
   void retire();
 
-  // Starts a checkpoint and an image, unless one is running or nothing was applied since the last
-  // one.
+  // Starts a checkpoint and an image, unless one is running or the state is imaged().
   void checkpoint() { upkeep_.checkpoint(); }
+  [[nodiscard]] bool imaged() const { return upkeep_.imaged(); }
   // Starts cleaning the log, unless it is running already.
   void clean() { upkeep_.clean(); }
 
@@ -265,6 +265,8 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   static constexpr std::size_t kReplayBytes = std::size_t{4} << 20;
   // Bytes of applied entries kept in memory for followers.
   static constexpr std::size_t kRecentBytes = std::size_t{4} << 20;
+  // How long a message without entries waits for one with entries to the same follower.
+  static constexpr std::int64_t kNewsDelayUs = 2'000;
   // How long a leader may take to confirm that it still leads, before it tells a repairing member
   // where the log ends.
   static constexpr std::int64_t kRepairConfirmUs = 2'000'000;
@@ -299,6 +301,13 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   void execute(raft::Output& output);
   void stage(raft::PersistOp operation);
   void send(raft::Message message);
+  // After every commit the core sends each follower an AppendEntries without entries, which is
+  // answered. In a busy group the next entries tell the same a moment later. So it is kept back,
+  // and dropped if they come: half as many messages. To Raft that is a delay or a loss in the
+  // network.
+  void send_or_keep(raft::Message message);
+  // Sends what is kept if that is due. Returns when it will be.
+  std::optional<std::int64_t> send_news(const Now& now);
   void supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries);
   void answer_leave(const net::LeaveRequest& request);
   // The whole snapshot is staged and verified.
@@ -378,6 +387,9 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   raft::Output output_;
   bool started_ = false;
   bool admitting_ = false;
+  // At most one for each follower.
+  std::vector<raft::Message> news_;
+  std::int64_t news_at_ = 0;
   std::optional<std::int64_t> tick_at_;
   std::optional<std::int64_t> armed_for_;
   std::string damage_;

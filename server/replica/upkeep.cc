@@ -32,7 +32,7 @@ void Upkeep::applied(std::size_t bytes) {
 
 void Upkeep::checkpoint_if_due() {
   if (bytes_since_checkpoint_ >= kCheckpointLogBytes || buggify(Buggify::kServerCheckpointNow)) {
-    checkpoint();
+    begin_routine();
   }
 }
 
@@ -45,7 +45,7 @@ std::int64_t Upkeep::urge() {
   const std::int64_t now = ports_.now().monotonic_us;
   if (now >= next_try_ && !checkpoints_->busy()) {
     next_try_ = now + kCheckpointRetryUs;
-    checkpoint();
+    begin_routine();
   }
   return next_try_ > now ? next_try_ : now + kCheckpointRetryUs;
 }
@@ -60,14 +60,26 @@ std::optional<Error> Upkeep::stall() const {
 }
 
 void Upkeep::checkpoint() {
-  if (checkpoints_->durable_checkpoint() < applied_.id.index) begin();
+  if (!imaged()) begin(Checkpoints::Image::kNeeded);
+}
+
+bool Upkeep::imaged() const {
+  return std::min(checkpoints_->durable_checkpoint(), checkpoints_->newest_image()) >=
+         applied_.id.index;
+}
+
+void Upkeep::begin_routine() {
+  if (checkpoints_->busy() || checkpoints_->durable_checkpoint() >= applied_.id.index) return;
+  const bool useful = checkpoints_without_image_ + 1 >= kCheckpointsPerImageMax ||
+                      log_.usage().wasteful_segments > 0;
+  begin(useful ? Checkpoints::Image::kNeeded : Checkpoints::Image::kNotNeeded);
 }
 
 void Upkeep::make_image() {
   const std::int64_t now = ports_.now().monotonic_us;
   if (now < next_try_ || applied_.id.index == Index()) return;
   next_try_ = now + kCheckpointRetryUs;
-  begin();
+  begin(Checkpoints::Image::kNeeded);
 }
 
 void Upkeep::restored() {
@@ -79,12 +91,14 @@ void Upkeep::restored() {
   checkpoints_->restored(applied_.id.index);
 }
 
-void Upkeep::begin() {
+void Upkeep::begin(Checkpoints::Image image) {
   if (checkpoints_->busy() || halted_ || held_) return;
   bytes_since_checkpoint_ = 0;
   bytes_being_saved_ = bytes_unsaved_;
+  checkpoints_without_image_ =
+      image == Checkpoints::Image::kNeeded ? 0 : checkpoints_without_image_ + 1;
   checkpoints_->begin(
-      applied_, machine_, [this, alive = lifetime_.flag()](const Result<void>& outcome) {
+      applied_, machine_, image, [this, alive = lifetime_.flag()](const Result<void>& outcome) {
         if (!*alive) return;
         error_.reset();
         if (outcome) {

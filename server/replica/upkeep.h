@@ -28,10 +28,15 @@ inline constexpr std::size_t kLogEntryWeight = 192;
 // were applied since the last one. The log after the last durable checkpoint must be replayed at
 // the next start and cannot be cleaned, and its changes of the state stay in memory. So it is
 // bounded (rule D1): at the limit new entries must wait (behind()).
+//
+// Such a checkpoint has an image only if the log has segments to free, which needs two images above
+// them (rule D2), and after kCheckpointsPerImageMax without one.
 class Upkeep {
  public:
   static constexpr std::size_t kCheckpointLogBytes = std::size_t{32} << 20;
   static constexpr std::size_t kCheckpointBacklogMax = 2 * kCheckpointLogBytes;
+  // Bounds the log that is replayed if the state store is lost: 1 GiB.
+  static constexpr int kCheckpointsPerImageMax = 32;
   static constexpr std::int64_t kCheckpointRetryUs = 1'000'000;
 
   struct Parts {
@@ -54,9 +59,10 @@ class Upkeep {
   void applied(std::size_t bytes);
   // Starts a checkpoint if enough log was applied.
   void checkpoint_if_due();
-  // Starts a checkpoint and an image, unless one is running or nothing was applied since the last
-  // one.
+  // Starts a checkpoint and an image, unless one is running or the state is imaged().
   void checkpoint();
+  // The newest checkpoint and the newest image have everything that is applied.
+  [[nodiscard]] bool imaged() const;
   // The same, even if nothing was applied, because there is no usable image.
   void make_image();
   // Starts nothing until restored(), because a snapshot is about to replace log and state.
@@ -86,7 +92,9 @@ class Upkeep {
   [[nodiscard]] const Checkpoints& checkpoints() const { return *checkpoints_; }
 
  private:
-  void begin();
+  // With an image if one is of use.
+  void begin_routine();
+  void begin(Checkpoints::Image image);
 
   const GroupId group_;
   Ports& ports_;
@@ -101,6 +109,7 @@ class Upkeep {
   std::size_t bytes_since_checkpoint_ = 0;
   std::size_t bytes_unsaved_ = 0;
   std::size_t bytes_being_saved_ = 0;
+  int checkpoints_without_image_ = 0;
   std::optional<Error> error_;
   std::int64_t next_try_ = 0;
   // Set while a cleaning is running.

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <cstring>
 #include <expected>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -273,7 +274,8 @@ void Checkpoints::store_was_replaced() {
   checkpoint_ = Index(0);
 }
 
-void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, WorkDone done) {
+void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, Image image,
+                        WorkDone done) {
   CHECK(!busy_);
   busy_ = true;
   auto plan = std::make_shared<Plan>();
@@ -283,20 +285,17 @@ void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, WorkDone
                 .chain = mark.chain,
                 .append_time = mark.append_time};
   plan->rewrite = std::exchange(rewrite_, false);
-  std::vector<storage::StateWrite> changes = machine.take_changes();
-  machine.for_each([&plan](std::string_view key, std::string_view value) {
-    plan->pairs.emplace_back(key, value);
-  });
+  plan->stored = checkpoint_;
+  // The store is dropped before it is written anew, and the state must survive a crash in between.
+  plan->image = image == Image::kNeeded || plan->rewrite;
+  plan->batch = machine.take_changes();
   if (plan->rewrite) {
-    for (const auto& [key, value] : plan->pairs) {
-      plan->batch.push_back({.key = prefix_ + kStateKey + key, .value = value});
-    }
-  } else {
-    for (storage::StateWrite& change : changes) {
-      plan->batch.push_back(
-          {.key = prefix_ + kStateKey + change.key, .value = std::move(change.value)});
-    }
+    plan->batch.clear();
+    machine.for_each([&plan](std::string_view key, std::string_view value) {
+      plan->batch.push_back({.key = std::string(key), .value = std::string(value)});
+    });
   }
+  for (storage::StateWrite& change : plan->batch) change.key.insert(0, prefix_ + kStateKey);
   plan->batch.push_back(
       {.key = prefix_ + std::string(kMarkKey), .value = encode_mark(mark, incarnation_)});
   ports_.run(
@@ -309,12 +308,48 @@ void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, WorkDone
 
 Result<void> Checkpoints::write(Plan& plan) const {
   // The image first: it is what proves how far the log reached where the store is lost.
-  TRY_ASSIGN(writer, storage::ImageWriter::create(*images_, plan.info));
-  for (const auto& [key, value] : plan.pairs) TRY(writer->add(key, value));
-  TRY(writer->finish());
-  const auto stored = write_store(plan);
+  if (plan.image) TRY(write_image(plan));
+  auto stored = write_store(plan);
   plan.store_behind = !stored && stored.error().code() == Errc::kNoSpace;
-  return plan.store_behind ? Result<void>() : stored;
+  if (!plan.store_behind) return stored;
+  return std::exchange(plan.image, true) ? Result<void>() : write_image(plan);
+}
+
+// Merges two sorted lists: the pairs of the store, and the batch.
+Result<void> Checkpoints::write_image(const Plan& plan) const {
+  const std::size_t key_at = prefix_.size() + 1;
+  std::map<std::string_view, const std::optional<std::string>*> changes;
+  for (const storage::StateWrite& change : std::span(plan.batch).first(plan.batch.size() - 1)) {
+    changes.insert_or_assign(change.key, &change.value);
+  }
+  TRY_ASSIGN(writer, storage::ImageWriter::create(*images_, plan.info));
+  const auto add_changes = [&](auto end) -> Result<void> {
+    for (auto at = changes.begin(); at != end; at = changes.erase(at)) {
+      const std::optional<std::string>& value = *at->second;
+      if (value) TRY(writer->add(at->first.substr(key_at), *value));
+    }
+    return {};
+  };
+  Index stored;
+  const auto add_stored = [&](std::string_view key, std::string_view value) -> Result<void> {
+    if (key.substr(prefix_.size()) == kMarkKey) {
+      TRY_ASSIGN(mark, decode_mark(value, incarnation_));
+      stored = mark.id.index;
+      return {};
+    }
+    TRY(add_changes(changes.lower_bound(key)));
+    return changes.contains(key) ? Result<void>() : writer->add(key.substr(key_at), value);
+  };
+  if (!plan.rewrite) {
+    TRY(store_.scan(prefix_, add_stored));
+    // A batch that was refused for lack of room may be there all the same.
+    if (stored != plan.stored && stored != plan.info.applied.index) {
+      return fail(Errc::kCorrupt, fmt::format("the state store stands at entry {}, not at entry {}",
+                                              stored.value(), plan.stored.value()));
+    }
+  }
+  TRY(add_changes(changes.end()));
+  return writer->finish();
 }
 
 Result<void> Checkpoints::write_store(const Plan& plan) const {
@@ -326,7 +361,7 @@ void Checkpoints::completed(const Plan& plan, const Result<void>& outcome, WorkD
   busy_ = false;
   if (outcome) {
     checkpoint_ = plan.info.applied.index;
-    if (kept_.empty() || kept_.back() < checkpoint_) kept_.push_back(checkpoint_);
+    if (plan.image && newest_image() < checkpoint_) kept_.push_back(checkpoint_);
     while (kept_.size() > storage::kImagesKept) kept_.erase(kept_.begin());
   }
   if (!outcome || plan.store_behind) rewrite_ = true;

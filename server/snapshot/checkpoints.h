@@ -7,7 +7,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -38,8 +37,12 @@ struct AppliedMark {
 // from image and log. Two verified images are kept, and the log from the older one on (rules D1 -
 // D3). Neither is ever the only copy of a record.
 //
-// An image alone is enough for a start. If the disk has no room for the batch, the next checkpoint
-// writes it.
+// An image is written only on request. Its pairs come from the store and the changes, on the pool,
+// so the lane handles only what has changed. The exception is a store that is not up to date: after
+// a failure, a snapshot or its loss, the lane copies all pairs once.
+//
+// An image alone is enough for a start. If the disk has no room for the batch, an image takes its
+// place, and the next checkpoint writes every pair.
 //
 // Owned by a replica; called from its lane. Writes run on the background pool, one at a time. A
 // failed write is reported, and the next checkpoint writes every pair. Until then the log is kept.
@@ -95,33 +98,40 @@ class Checkpoints {
   void store_was_replaced();
 
   [[nodiscard]] bool busy() const { return busy_; }
-  // Writes a checkpoint and an image of `machine`, whose state is that of `mark`. Takes the changes
-  // out of `machine` at once. Calls `done` on the lane when both are durable or have failed.
-  // Precondition: !busy().
-  void begin(const AppliedMark& mark, StateMachine& machine, WorkDone done);
+  enum class Image : std::uint8_t { kNotNeeded, kNeeded };
+  // Writes a checkpoint of `machine`, whose state is that of `mark`, and an image if it is needed.
+  // Takes the changes out of `machine` at once. Calls `done` on the lane when all is durable or has
+  // failed. Precondition: !busy().
+  void begin(const AppliedMark& mark, StateMachine& machine, Image image, WorkDone done);
 
+  // The index of the newest durable image; 0 if there is none.
+  [[nodiscard]] Index newest_image() const { return kept_.empty() ? Index(0) : kept_.back(); }
   // The index up to which the log may be cleaned: that of the older of two durable images, or 0 if
   // there are fewer.
   [[nodiscard]] Index durable_image() const;
   // The index of the newest durable checkpoint.
   [[nodiscard]] Index durable_checkpoint() const { return checkpoint_; }
 
+ private:
   // The data that one checkpoint writes. Collected on the lane.
   struct Plan {
     storage::ImageInfo info;
+    // With the keys of the store. The mark is the last one.
     std::vector<storage::StateWrite> batch;
-    std::vector<std::pair<std::string, std::string>> pairs;
+    // The batch has all pairs. Otherwise the store has the rest, as of entry `stored`.
     bool rewrite = false;
-    // Set by write() if the state store has no room for the batch.
+    Index stored;
+    // Also set by write(): both are if the state store has no room for the batch.
+    bool image = false;
     bool store_behind = false;
   };
 
- private:
   // Finds out which images are sound.
   Result<void> take_stock(const std::vector<std::string>& names, std::string& remark);
   Result<std::optional<AppliedMark>> restore_from_store(StateMachine& machine) const;
   Result<AppliedMark> restore_from_image(StateMachine& machine, std::string_view name) const;
   [[nodiscard]] Result<void> write(Plan& plan) const;
+  [[nodiscard]] Result<void> write_image(const Plan& plan) const;
   [[nodiscard]] Result<void> write_store(const Plan& plan) const;
   void completed(const Plan& plan, const Result<void>& outcome, WorkDone done);
 

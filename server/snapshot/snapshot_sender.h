@@ -1,5 +1,8 @@
 #pragma once
 
+// The sending side of snapshots: SnapshotSender, and the rate limit that all senders of a node
+// share.
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>

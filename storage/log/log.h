@@ -206,6 +206,8 @@ class Log {
     std::uint64_t bytes = 0;       // size of the segment files
     std::uint64_t live_bytes = 0;  // size of the entries that are still needed
     std::uint64_t segments = 0;
+    // Those that the cleaner would delete or rewrite, given an image of all that it was told.
+    std::uint64_t wasteful_segments = 0;
   };
   [[nodiscard]] virtual Usage usage() const = 0;
   // Returns every shard that has entries in the log, live or dead. After a restart, a state machine

@@ -148,6 +148,11 @@ class Copier {
   SegmentIndex index_;
 };
 
+// A copy of its `live` bytes would be less than half as large.
+bool is_sparse(const Segment& segment, std::uint64_t live) {
+  return live < segment.record().frames_end / 2 && live < segment.entry_bytes();
+}
+
 class CleanJob final : public FlushJob {
  public:
   CleanJob(Directory& directory, std::shared_ptr<ManifestFile> manifest,
@@ -310,7 +315,7 @@ std::unique_ptr<FlushJob> LogCleaner::take_clean(Index durable_image) {
     const std::uint64_t live = live_bytes(*segment, imaged_starts_);
     if (live == 0) {
       job->targets.push_back({.segment = segment, .copy = std::nullopt});
-    } else if (live < record.frames_end / 2 && live < segment->entry_bytes()) {
+    } else if (is_sparse(*segment, live)) {
       job->targets.push_back({.segment = segment, .copy = spares_.take_id()});
     }
   }
@@ -360,7 +365,10 @@ Log::Usage LogCleaner::usage() const {
   Log::Usage usage{.bytes = 0, .live_bytes = 0, .segments = contents_.segments.size()};
   for (const SegmentPtr& segment : contents_.segments) {
     usage.bytes += segment->record().file_bytes;
-    if (segment->record().sealed) usage.live_bytes += live_bytes(*segment, starts_);
+    if (!segment->record().sealed) continue;
+    const std::uint64_t live = live_bytes(*segment, starts_);
+    usage.live_bytes += live;
+    if (live == 0 || is_sparse(*segment, live)) ++usage.wasteful_segments;
   }
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
     const auto known = starts_.find(shard);

@@ -15,6 +15,7 @@
 
 #include "jepsen/sim/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"
@@ -63,6 +64,7 @@ class Counter final : public StateMachine {
   }
   void for_each(
       const std::function<void(std::string_view, std::string_view)>& visit) const override {
+    ++walks;
     for (const auto& [key, count] : counts) visit(key, std::to_string(count));
   }
   Result<void> restore(std::string_view key, std::string_view value) override {
@@ -73,6 +75,7 @@ class Counter final : public StateMachine {
 
   std::map<std::string, int> counts;
   bool changed = false;
+  mutable int walks = 0;
 };
 
 class Owner final : public ReplicaOwner {
@@ -333,6 +336,51 @@ TEST_F(ReplicaTest, RestartBeginsAtTheLastCheckpoint) {
   EXPECT_EQ(machine.counts.at("other"), 1);
   EXPECT_EQ(machine.counts.at("noop"), 2);
   EXPECT_EQ(remark, "");
+}
+
+TEST_F(ReplicaTest, ACheckpointHasAnImageOnlyOnRequestAndNeverWalksTheState) {
+  serve();
+  Entry large;
+  large.header.kind = EntryKind::kCommand;
+  large.payload = Payload(std::vector<std::byte>(Replica::kCheckpointLogBytes / 32));
+  while (replica->checkpoints().durable_checkpoint() == Index(0)) {
+    ASSERT_TRUE(replica->propose(large));
+    world->run();
+  }
+  EXPECT_EQ(replica->checkpoints().newest_image(), Index(0));
+  EXPECT_FALSE(replica->imaged());
+
+  // Nothing has changed since, so all pairs of this image come from the store.
+  replica->checkpoint();
+  world->run();
+  EXPECT_TRUE(replica->imaged());
+  EXPECT_EQ(machine.walks, 0);
+  const auto counts = machine.counts;
+  const Index applied = replica->applied().index;
+  replica.reset();
+  store = storage::MemoryStateStore();
+  open();
+  EXPECT_EQ(restored_to, applied);
+  EXPECT_EQ(machine.counts, counts);
+}
+
+TEST_F(ReplicaTest, NoImageIsMadeOfAStoreThatHasLostACheckpoint) {
+  serve();
+  replica->checkpoint();
+  world->run();
+  const Index first = replica->checkpoints().newest_image();
+  ASSERT_TRUE(store.drop(Checkpoints::prefix_of(GroupId(3))));
+  propose();
+  world->run();
+  replica->checkpoint();
+  world->run();
+  EXPECT_TRUE(replica->checkpoint_failed());
+  EXPECT_EQ(replica->checkpoints().newest_image(), first);
+
+  replica->checkpoint();
+  world->run();
+  EXPECT_TRUE(replica->imaged());
+  EXPECT_EQ(machine.walks, 1);
 }
 
 TEST_F(ReplicaTest, ALostStateStoreIsRebuiltFromImageAndLog) {
