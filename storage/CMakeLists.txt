@@ -26,6 +26,7 @@ lignum_library(lignum_files
     node/leveldb_state_store.cc
     node/posix_file.cc
     node/replica_list.cc
+    node/write_trial.cc
   APART
     node/identity_file.cc
     node/snapshot_image.cc

@@ -1,5 +1,7 @@
 #pragma once
 
+// The entries that a leader sends to followers: from memory, or read from the log by CatchUp.
+
 #include <cstddef>
 #include <deque>
 #include <functional>

@@ -185,7 +185,7 @@ void Replica::execute(raft::Output& output) {
     if (buggify(Buggify::kServerFreshImage)) upkeep_.checkpoint();
     sender_.want(each);
   }
-  for (raft::Message& message : output.send_now) send(std::move(message));
+  for (raft::Message& message : output.send_now) send_or_keep(std::move(message));
   for (const raft::ReadReady& read : output.reads) reads_.answer(read, applied_.id.index);
 }
 
@@ -213,6 +213,31 @@ void Replica::send(raft::Message message) {
   net::PeerMessage sent{.group = group_, .incarnation = incarnation_, .body = std::move(message)};
   tell_time(sent);
   ports_.send(std::move(sent));
+}
+
+void Replica::send_or_keep(raft::Message message) {
+  const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
+  // Every node waits for the commits of the catalogue.
+  if (append == nullptr || group_ == kMetaGroup) return send(std::move(message));
+  const auto kept = std::ranges::find(news_, message.to, &raft::Message::to);
+  if (!append->entries.empty()) {
+    if (kept != news_.end()) news_.erase(kept);
+    send(std::move(message));
+  } else if (kept != news_.end()) {
+    *kept = std::move(message);
+  } else {
+    if (news_.empty()) news_at_ = ports_.now().monotonic_us + kNewsDelayUs;
+    news_.push_back(std::move(message));
+    wake_by(news_at_);
+  }
+}
+
+std::optional<std::int64_t> Replica::send_news(const Now& now) {
+  if (quiet() || !damage_.empty()) news_.clear();
+  if (news_.empty()) return std::nullopt;
+  if (now.monotonic_us < news_at_) return news_at_;
+  for (raft::Message& message : std::exchange(news_, {})) send(std::move(message));
+  return std::nullopt;
 }
 
 void Replica::tell_time(net::PeerMessage& message) const {

@@ -188,10 +188,12 @@ void Replica::on_timer() {
   if (upkeep_.behind(EntryUse::kTakesSpace) && !stopping_) wake_by(upkeep_.urge());
   const auto preparation_wants =
       stopping_ || halted() ? std::nullopt : room_.retry_preparation(now);
+  const auto news_wants = send_news(now);
   const auto owner_wants = owner_.on_timer(now);
   const auto successor_wants = leadership_.on_timer(now);
-  for (const auto& deadline : {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_,
-                               writer_wants, preparation_wants, owner_wants, successor_wants}) {
+  for (const auto& deadline :
+       {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_, writer_wants,
+        preparation_wants, news_wants, owner_wants, successor_wants}) {
     if (deadline) wake_by(*deadline);
   }
   if (room_.waiting()) wake_by(now.monotonic_us + LogRoom::kIncomingPollUs);

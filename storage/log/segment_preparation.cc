@@ -141,8 +141,8 @@ Result<void> SegmentPreparation::make_file() {
 }
 
 Result<void> SegmentPreparation::write_zeros(std::size_t from, std::size_t bytes) {
-  const AlignedBuffer zeros(bytes);
-  return file_->write_at(from, zeros.bytes());
+  static const AlignedBuffer kZeros(kPieceMax);
+  return file_->write_at(from, kZeros.bytes().first(bytes));
 }
 
 Result<void> SegmentPreparation::finish() {

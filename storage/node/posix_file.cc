@@ -28,6 +28,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/file.h"
+#include "storage/node/write_trial.h"
 
 namespace lignum::storage {
 
@@ -36,8 +37,6 @@ namespace {
 constexpr mode_t kDirectoryMode = 0750;
 constexpr mode_t kFileMode = 0600;  // the log of group 0 has the cluster's token
 constexpr std::string_view kLockName = "LOCK";
-// From this size on a file of kWriteSynced is written by way of the page cache.
-constexpr std::size_t kCachedWriteBytes = std::size_t{48} << 10;
 
 Errc code_of(int number) {
   switch (number) {
@@ -122,10 +121,10 @@ bool block_aligned(const std::byte* data, std::uint64_t position, std::size_t by
 
 class PosixFile final : public File {
  public:
-  // `large_writes`: of a direct file, a second descriptor that is not; or none.
-  PosixFile(Descriptor descriptor, Descriptor large_writes, std::string path, bool direct)
+  // `cached`: of a direct file, a second descriptor that is not; or none.
+  PosixFile(Descriptor descriptor, Descriptor cached, std::string path, bool direct)
       : descriptor_(std::move(descriptor)),
-        large_writes_(std::move(large_writes)),
+        cached_(std::move(cached)),
         path_(std::move(path)),
         direct_(direct) {}
 
@@ -144,8 +143,8 @@ class PosixFile final : public File {
 
   Result<void> write_at(std::uint64_t position, Bytes data) override {
     CHECK(!direct_ || block_aligned(data.data(), position, data.size()));
-    const bool large = large_writes_.get() >= 0 && data.size() >= kCachedWriteBytes;
-    const int descriptor = large ? large_writes_.get() : descriptor_.get();
+    const bool cached = cached_.get() >= 0 && timed_.way_for(data.size()) == WriteWay::kCached;
+    const int descriptor = cached ? cached_.get() : descriptor_.get();
     while (!data.empty()) {
       const ssize_t count = uninterrupted([&] {
         return ::pwrite(descriptor, data.data(), data.size(), static_cast<off_t>(position));
@@ -166,6 +165,7 @@ class PosixFile final : public File {
     if (uninterrupted([&] { return ::fdatasync(descriptor_.get()); }) != 0) {
       return sync_failed(errno, "fdatasync", path_);
     }
+    timed_.on_synced();
     struct stat status{};
     if (::fstat(descriptor_.get(), &status) != 0) {
       return failed(errno, "fstat", path_);
@@ -222,7 +222,8 @@ class PosixFile final : public File {
 
   Descriptor descriptor_;
   // None: a number below 0. A sync through either covers both.
-  Descriptor large_writes_;
+  Descriptor cached_;
+  TimedWrites timed_;
   std::string path_;
   bool direct_;
 };
@@ -418,15 +419,13 @@ class PosixDirectory final : public Directory {
     return std::make_unique<PosixFile>(std::move(file), Descriptor(-1), path_of(name), false);
   }
 
-  [[nodiscard]] Result<std::unique_ptr<File>> open_direct(std::string_view name,
-                                                          bool cached) const {
+  [[nodiscard]] Result<std::unique_ptr<File>> open_direct(std::string_view name, bool both) const {
     TRY_ASSIGN(file, open_descriptor(name, O_RDWR | O_DIRECT));
-    if (!cached) {
+    if (!both) {
       return std::make_unique<PosixFile>(std::move(file), Descriptor(-1), path_of(name), true);
     }
-    TRY_ASSIGN(large_writes, open_descriptor(name, O_RDWR));
-    return std::make_unique<PosixFile>(std::move(file), std::move(large_writes), path_of(name),
-                                       true);
+    TRY_ASSIGN(cached, open_descriptor(name, O_RDWR));
+    return std::make_unique<PosixFile>(std::move(file), std::move(cached), path_of(name), true);
   }
 
   Descriptor descriptor_;

@@ -3,6 +3,7 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
@@ -15,6 +16,7 @@
 #include "raft/base/payload.h"
 #include "storage/format/file.h"
 #include "storage/node/posix_file.h"
+#include "storage/node/write_trial.h"
 #include "tests/storage/errc_of.h"
 #include "tests/storage/temporary_directory.h"
 
@@ -217,6 +219,27 @@ TEST_F(PosixFileTest, TooManyOpenFilesAreCalledThat) {
   ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &before), 0);
   EXPECT_EQ(errc_of(opened), Errc::kTooManyFiles);
   EXPECT_THAT(opened.error().message(), testing::HasSubstr("1 are allowed; raise LimitNOFILE="));
+}
+
+// Flushes of 1,000 bytes until the trial is over. Every fifth one is slow, whichever way it takes.
+WriteWay winner_of(WriteTrial& trial, int cached_ns, int direct_ns) {
+  for (int flush = 0; flush < 2 * WriteTrial::kTrialPairs; ++flush) {
+    const WriteWay way = trial.way();
+    EXPECT_EQ(way, flush % 2 == 0 ? WriteWay::kCached : WriteWay::kDirect);
+    const int usual = way == WriteWay::kCached ? cached_ns : direct_ns;
+    trial.on_flushed(way, 1000, std::chrono::nanoseconds(flush % 5 == 0 ? 100 * usual : usual));
+  }
+  return trial.way();
+}
+
+TEST(WriteTrial, TheFasterWayIsUsedUntilTheNextTrial) {
+  WriteTrial trial;
+  ASSERT_EQ(winner_of(trial, 900, 600), WriteWay::kDirect);
+  for (int flush = 0; flush < WriteTrial::kSettledFlushes; ++flush) {
+    ASSERT_EQ(trial.way(), WriteWay::kDirect);
+    trial.on_flushed(WriteWay::kDirect, 1000, std::chrono::seconds(1));
+  }
+  EXPECT_EQ(winner_of(trial, 600, 900), WriteWay::kCached);
 }
 
 }  // namespace

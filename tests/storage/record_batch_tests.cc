@@ -9,6 +9,7 @@
 #include <fstream>
 #include <ios>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <random>
 #include <span>
@@ -137,6 +138,22 @@ TEST(RecordBatch, ReadsWhatKafkaPythonMakes) {
   EXPECT_EQ(anonymous->producer, std::nullopt);
 }
 
+TEST(Payload, AChangeIsMadeInPlaceOnlyIfNobodyElseHasTheBytes) {
+  const auto buffer = std::make_shared<std::array<std::byte, 8>>();
+  Payload part = Payload::cut_from(buffer, std::span(*buffer).last(4));
+  EXPECT_EQ(part.unshare().data(), &buffer->at(4));
+
+  const Payload other = part;
+  part.unshare().front() = std::byte{1};
+  EXPECT_EQ(part.bytes().front(), std::byte{1});
+  EXPECT_EQ(other.bytes().front(), std::byte{0});
+
+  const std::byte* const copied = part.bytes().data();
+  EXPECT_EQ(part.unshare().data(), copied);
+  Payload lent(buffer, *buffer);
+  EXPECT_NE(lent.unshare().data(), buffer->data());
+}
+
 TEST(RecordBatch, BuildsTheSameBytesAsKafkaPython) {
   std::string lignum;
   for (int i = 0; i < 40; ++i) {
@@ -152,14 +169,15 @@ TEST(RecordBatch, BuildsTheSameBytesAsKafkaPython) {
   ASSERT_TRUE(
       builder.add({.timestamp = 1700000000100, .value = bytes_of(lignum), .headers = second}));
   ASSERT_TRUE(builder.add({.timestamp = 1700000009999, .key = bytes_of(""), .headers = third}));
-  EXPECT_EQ(builder.build(std::nullopt, Codec::kNone), vector_batch(vectors::kNoProducer));
+  EXPECT_EQ(BatchBuilder(builder).build(std::nullopt, Codec::kNone),
+            vector_batch(vectors::kNoProducer));
   const ProducerStamp stamp{.id = ProducerId(4711), .epoch = 3, .base_sequence = 17};
-  EXPECT_EQ(builder.build(stamp, Codec::kNone), vector_batch(vectors::kNone));
+  EXPECT_EQ(BatchBuilder(builder).build(stamp, Codec::kNone), vector_batch(vectors::kNone));
   // For checking by hand that others read what is built here.
   if (const char* directory = std::getenv("LIGNUM_BATCH_OUT")) {
     for (const Codec codec :
          {Codec::kNone, Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
-      const Batch batch = *builder.build(stamp, codec);
+      const Batch batch = *BatchBuilder(builder).build(stamp, codec);
       std::ofstream file(std::string(directory) + "/" + std::string(codec_name(codec)) + ".bin");
       file.write(reinterpret_cast<const char*>(batch.data()),
                  static_cast<std::streamsize>(batch.size()));
@@ -269,10 +287,12 @@ TEST(RecordBatch, BuildValidateReadIsTheIdentity) {
                              .id = ProducerId(static_cast<std::int64_t>(random() >> 1U)),
                              .epoch = 7,
                              .base_sequence = round});
+    const std::size_t plain_bytes = builder.bytes();
     auto batch = builder.build(stamp, codec);
     ASSERT_TRUE(batch);
+    ASSERT_TRUE(builder.empty());
     if (codec == Codec::kNone) {
-      ASSERT_EQ(batch->size(), builder.bytes());
+      ASSERT_EQ(batch->size(), plain_bytes);
     }
     const auto summary = validate_batch(*batch);
     ASSERT_TRUE(summary) << summary.error().describe();

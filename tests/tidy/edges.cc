@@ -61,7 +61,7 @@ const std::vector<Edge>& edges() {
       {.what = "a clock",
        .words = {"steady_clock", "system_clock", "high_resolution_clock", "clock_gettime",
                  "gettimeofday", "std::time"},
-       .rooms = kNetEdges + kServerEdges + kOutside},
+       .rooms = kNetEdges + kServerEdges + kOutside + Names{"storage/node/write_trial."}},
       {.what = "Asio", .words = {"boost/asio"}, .rooms = kNetEdges + kServerEdges + kOutside},
       {.what = "a random device",
        .words = {"std::random_device", "getrandom"},

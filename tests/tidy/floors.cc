@@ -104,7 +104,7 @@ const std::vector<Floor>& floors() {
 
 // Adapters to the operating system and to LevelDB: the deterministic floors use their ports.
 const Names kAdapters = {"storage/node/posix_file.h", "storage/node/leveldb_state_store.h",
-                         "storage/flush_workers.h"};
+                         "storage/node/write_trial.h"};
 
 // The target of an #include line; quoted is true for "...".
 struct Include {
