@@ -129,7 +129,7 @@ function(lignum_library name)
   target_link_libraries(${name} PUBLIC lignum_flags ${ARG_PUBLIC} PRIVATE ${ARG_PRIVATE})
   target_compile_options(${name} PRIVATE ${lignum_library_options})
   # The headers that a dozen files share are parsed once. Every file includes what it uses all the
-  # same, as the presets release and tsan and clang-tidy show.
+  # same, as clang-tidy shows.
   set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 12)
   set_source_files_properties(${ARG_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   if(LIGNUM_PCH)
@@ -148,8 +148,14 @@ function(lignum_labelled name)
 endfunction()
 
 function(lignum_test name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;LIBRARIES;LABELS" ${ARGN})
-  add_executable(${name} ${ARG_SOURCES})
+  cmake_parse_arguments(ARG "" "" "SOURCES;APART;LIBRARIES;LABELS" ${ARGN})
+  add_executable(${name} ${ARG_SOURCES} ${ARG_APART})
+  # The tests of a subject share a fixture in a header, which takes longer to compile than they do.
+  list(LENGTH ARG_SOURCES count)
+  if(count GREATER 1)
+    set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE 0)
+  endif()
+  set_source_files_properties(${ARG_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   target_link_libraries(${name} PRIVATE lignum_flags ${ARG_LIBRARIES} lignum_test_main)
   set(kind test)
   if(proof IN_LIST ARG_LABELS)

@@ -210,7 +210,7 @@ std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now) {
 Result<std::uint64_t> parse_size(std::string_view text) {
   if (const auto number = leading_number(text)) {
     for (const auto& [unit, factor] : kSizeUnits) {
-      if (without_space(number->rest) != unit) continue;
+      if ((unit.empty() ? number->rest : without_space(number->rest)) != unit) continue;
       const Exact bytes = number->value * factor;
       if (bytes <= kNumberMax) return static_cast<std::uint64_t>(bytes);
       return fail(

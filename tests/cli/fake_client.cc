@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/producer_batch.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -164,14 +165,17 @@ void FakeClient::flush() {
 
 Result<void> FakeClient::append_view(std::string_view stream, const BorrowedRecord& record,
                                      AppendListener& listener, std::uint64_t tag) {
-  const auto found = streams.find(stream);
-  if (found == streams.end()) return no_stream(stream);
-  Record owned;
-  owned.value.assign(record.value.begin(), record.value.end());
-  told_.push_back(
-      {.listener = &listener, .tag = tag, .ack = store(found->second, std::move(owned), 0)});
+  Record owned = net::keep(record, 0);
+  owned.time = record.time;
+  return append(stream, std::move(owned), [this, &listener, tag](const Result<AppendAck>& ack) {
+    tell({.listener = &listener, .tag = tag, .ack = ack});
+  });
+}
+
+void FakeClient::tell(Told next) {
+  told_.push_back(std::move(next));
   // A listener appends from within its callback: told in turn, not deeper and deeper.
-  if (std::exchange(telling_, true)) return {};
+  if (std::exchange(telling_, true)) return;
   while (!told_.empty()) {
     const Told told = told_.front();
     told_.pop_front();
@@ -179,7 +183,6 @@ Result<void> FakeClient::append_view(std::string_view stream, const BorrowedReco
     told.listener->on_appended(tags, told.ack);
   }
   telling_ = false;
-  return {};
 }
 
 Result<AppendAck> FakeClient::append_wait(std::string_view stream, Record record) {

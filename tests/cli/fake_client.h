@@ -103,8 +103,9 @@ class FakeClient final : public Client {
   struct Told {
     AppendListener* listener = nullptr;
     std::uint64_t tag = 0;
-    AppendAck ack;
+    Result<AppendAck> ack;
   };
+  void tell(Told next);
   std::deque<Told> told_;
   std::deque<std::function<void()>> answers_;
   bool telling_ = false;

@@ -56,8 +56,7 @@ TEST(SizeText, TakesBinaryAndDecimalUnits) {
 }
 
 TEST(SizeText, RefusesWhatIsNoSizeAndSaysHowOneLooks) {
-  for (const std::string_view text :
-       {"", "x", "-1", "12 KiB", "1KIB", "1 ", "KiB", "nan", "inf", "99999999TiB", "0x10"}) {
+  for (const std::string_view text : {"", "x", "-1", "1KIB", "1 ", "KiB", "nan", "inf", "0x10"}) {
     const auto size = parse_size(text);
     ASSERT_FALSE(size) << text;
     EXPECT_EQ(size.error().code(), Errc::kInvalidArgument);

@@ -483,9 +483,9 @@ TEST_F(VerbTest, AFilteredTailOfABusyStreamShowsTheLastMatchesAndAllThatCome) {
   BusyClient busy({"a0", "a1", std::nullopt, "a2", "a3", "b"}, {"a4", "b", "a5", "a6", "a7"});
   asked_ = &busy;
   ReadOptions options;
-  options.start = {.kind = TailStart::Kind::kLast, .count = 2};
+  options.start = {.kind = TailStart::Kind::kTime, .time = 1};
+  options.last_max = 2;
   options.query = "~a";
-  options.until = TimeUs{1} << 60U;
   EXPECT_EQ(read(options).out, "a2\na3\n");
   options.follow = true;
   EXPECT_EQ(read(options).out, "a2\na3\na4\na5\na6\na7\n");

@@ -33,7 +33,7 @@ lignum_fuzz(membership SOURCE membership_fuzz.cc LIBRARIES lignum_raft lignum_fo
 lignum_fuzz(message SOURCE message_fuzz.cc LIBRARIES lignum_wire lignum_formats)
 lignum_fuzz(meta_state SOURCE meta_state_fuzz.cc LIBRARIES lignum_state)
 lignum_fuzz(node_files SOURCE node_files_fuzz.cc LIBRARIES lignum_sim lignum_log lignum_files)
-lignum_fuzz(options SOURCE options_fuzz.cc LIBRARIES lignum_options)
+lignum_fuzz(options SOURCE options_fuzz.cc LIBRARIES lignum_edges)
 lignum_fuzz(otlp_logs SOURCE otlp_logs_fuzz.cc LIBRARIES lignum_http_formats lignum_state)
 lignum_fuzz(peer_message SOURCE peer_message_fuzz.cc LIBRARIES lignum_peer)
 lignum_fuzz(query SOURCE query_fuzz.cc LIBRARIES lignum_query lignum_formats)

@@ -10,6 +10,7 @@
 #include "net/text/quantity_text.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
+#include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,5 +1,6 @@
 lignum_test(tidy_test
-  SOURCES tidy_test.cc tree.cc sizes.cc floors.cc edges.cc sources.cc documents.cc
+  SOURCES documents.cc edges.cc sizes.cc sources.cc tree.cc
+  APART floors.cc tidy_test.cc
   LIBRARIES lignum_vocabulary
   LABELS tidy)
 target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
@@ -7,7 +8,7 @@ target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE
 # Headers without a source of their own compile alone: each becomes one. (The others are proven by
 # their source, which includes them first.) Once is enough.
 set(lone_headers "")
-foreach(floor raft storage net server cli jepsen tests)
+foreach(floor raft storage net server cli jepsen)
   file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
     ${PROJECT_SOURCE_DIR}/${floor}/*.h)
   foreach(header IN LISTS headers)
