@@ -1,5 +1,7 @@
 #pragma once
 
+// What `logctl cluster watch` reports. The verbs themselves are declared in verbs.h.
+
 #include <map>
 #include <optional>
 #include <string>

@@ -43,7 +43,8 @@ class InputFile {
   [[nodiscard]] bool is_terminal() const;
   // When this becomes true, a waiting read returns as at the end of the input.
   void stop_when(const std::atomic<bool>& interrupted) { interrupted_ = &interrupted; }
-  // From now on, read() fails with kTimeout after 100 ms without input, and can be called again.
+  // While `reports` is true, read() fails with kTimeout after 100 ms without input, and can be
+  // called again.
   void report_silence(bool reports) { reports_silence_ = reports; }
   // Null removes the alarm. `alarm` must outlive its use here.
   void stop_at(const Alarm* alarm) { alarm_ = alarm; }

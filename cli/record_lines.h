@@ -1,5 +1,7 @@
 #pragma once
 
+// Makes one record of several lines, for `follow` (RecordLines) and for `append` (JoinedItems).
+
 #include <array>
 #include <chrono>
 #include <cstddef>
@@ -36,10 +38,10 @@ class RecordLines {
   using Clock = std::chrono::steady_clock;
   // A record of several lines is complete after this time without a new line of the same output.
   static constexpr std::chrono::milliseconds kRecordEndsAfter{500};
-  // So long a line may lack its last part. The runtime writes it with the next newline of the
-  // program.
+  // Longest wait for the last part of a cut line. The runtime writes it with the next newline of
+  // the program.
   static constexpr std::chrono::seconds kPartsEndAfter{10};
-  // Beyond it everything that is held is complete.
+  // Above this size, all records that are held are ended.
   static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
 
   // What one program writes to one output: 0 without a runtime, 1 stdout, 2 stderr.
@@ -49,8 +51,8 @@ class RecordLines {
     JoinedLines lines;
     // Everything before it is in this record and in those returned before.
     std::uint64_t next = 0;
-    // If `next` is before the end of this record, lines up to this end are to be skipped after a
-    // restart there.
+    // The output that it was written to. If `next` is before the end of this record, a restart
+    // there must skip the lines of this output up to that end.
     std::size_t output = 0;
   };
 
@@ -94,7 +96,7 @@ class RecordLines {
   const bool containers_;
   const bool objects_;
   std::array<Output, kOutputs> outputs_;
-  // Complete, in the order of their first lines, but not all lines before their ends are.
+  // Complete, in the order of their first lines. They wait for an unfinished record that overlaps.
   std::deque<Record> complete_;
   std::size_t held_bytes_ = 0;
   // The end of the last line.
@@ -102,7 +104,7 @@ class RecordLines {
   std::deque<Record> ready_;
 };
 
-// The items of an ItemReader, with lines joined that make up one record (cli/record_lines.h). An
+// The items of an ItemReader, with lines joined that make up one record (see RecordLines). An
 // item that the reader returns in pieces is not joined to others.
 //
 // One thread uses it. Errors are returned after the record before them. If the reader's source

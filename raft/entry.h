@@ -5,7 +5,8 @@
 // All replicas have the same header: it is replicated and hashed into the group chain. The payload
 // of a kBatch entry is a Kafka record batch, version 2, with its base offset filled in; between the
 // front door and the reader nothing parses it. The Raft core reads only the payloads of kMembership
-// entries. docs/log_format.md describes the bytes on disk, storage/frame_codec encodes them.
+// entries. docs/log_format.md describes the bytes on disk, storage/log/frame_codec.h encodes them.
+// Rules such as F1 are in docs/rules.md.
 
 #include <cstdint>
 
@@ -19,7 +20,7 @@ enum class EntryKind : std::uint8_t {
   kNoOp = 1,        // a leader's first entry; also a mark, which advances closed time (rule F2)
   kMembership = 2,  // a Raft configuration (raft/membership.h)
   kBatch = 3,       // a record batch of one shard
-  kCommand = 4,     // a state machine command (protobuf, server/proto)
+  kCommand = 4,     // a state machine command (net/proto/commands.proto)
 };
 
 struct EntryHeader {

@@ -88,9 +88,9 @@ std::string_view limit_mode_name(LimitMode mode) {
   return "";
 }
 
-struct LimitDisk::Lane {
+struct LimitDisk::FileQueue {
   std::unique_ptr<storage::File> file;
-  // Both by the one worker that flushes this lane.
+  // Both by the one worker that flushes this queue.
   storage::AlignedBuffer buffer;
   std::uint64_t position = 0;
   // These under the disk's lock.
@@ -145,10 +145,10 @@ Result<void> LimitDisk::remove(storage::Directory& directory) {
 LimitDisk::LimitDisk(Options options, std::vector<std::unique_ptr<storage::File>> files)
     : options_(std::move(options)) {
   for (auto& file : files) {
-    lanes_.push_back(std::make_unique<Lane>());
-    lanes_.back()->file = std::move(file);
+    queues_.push_back(std::make_unique<FileQueue>());
+    queues_.back()->file = std::move(file);
   }
-  const std::size_t workers = std::min(lanes_.size(), kWorkersMax);
+  const std::size_t workers = std::min(queues_.size(), kWorkersMax);
   for (std::size_t worker = 0; worker < workers; ++worker) {
     workers_.emplace_back([this] { run_worker(); });
   }
@@ -164,12 +164,12 @@ LimitDisk::~LimitDisk() {
 }
 
 void LimitDisk::write(std::size_t file, Payload bytes, std::uint64_t ticket) {
-  CHECK(file < lanes_.size());
-  Lane& lane = *lanes_[file];
+  CHECK(file < queues_.size());
+  FileQueue& queue = *queues_[file];
   const MutexLock lock(mutex_);
-  lane.waiting.push_back({.bytes = std::move(bytes), .ticket = ticket});
-  if (lane.flushing || lane.waiting.size() > 1) return;
-  ready_.push_back(&lane);
+  queue.waiting.push_back({.bytes = std::move(bytes), .ticket = ticket});
+  if (queue.flushing || queue.waiting.size() > 1) return;
+  ready_.push_back(&queue);
   ready_changed_.notify_one();
 }
 
@@ -184,17 +184,17 @@ void LimitDisk::run_worker() {
   while (true) {
     while (ready_.empty() && !stopping_) ready_changed_.wait(mutex_);
     if (stopping_) break;
-    Lane& lane = *ready_.front();
+    FileQueue& queue = *ready_.front();
     ready_.pop_front();
-    const std::vector<Write> writes = std::exchange(lane.waiting, {});
-    lane.flushing = true;
+    const std::vector<Write> writes = std::exchange(queue.waiting, {});
+    queue.flushing = true;
     mutex_.unlock();
-    const Result<void> flushed = flush(lane, writes);
+    const Result<void> flushed = flush(queue, writes);
     mutex_.lock();
-    lane.flushing = false;
+    queue.flushing = false;
     if (!flushed && !failure_) failure_ = flushed.error();
     for (const Write& write : writes) completed_.push_back(write.ticket);
-    if (!lane.waiting.empty()) ready_.push_back(&lane);
+    if (!queue.waiting.empty()) ready_.push_back(&queue);
     mutex_.unlock();
     options_.wake();
     mutex_.lock();
@@ -202,25 +202,25 @@ void LimitDisk::run_worker() {
   mutex_.unlock();
 }
 
-Result<void> LimitDisk::flush(Lane& lane, const std::vector<Write>& writes) {
+Result<void> LimitDisk::flush(FileQueue& queue, const std::vector<Write>& writes) {
   std::size_t bytes = 0;
   for (const Write& write : writes) bytes += write.bytes.size();
-  if (storage::round_up_to_block(bytes) > lane.buffer.size()) {
-    lane.buffer = storage::AlignedBuffer(std::max(bytes * 2, kFillBytes));
+  if (storage::round_up_to_block(bytes) > queue.buffer.size()) {
+    queue.buffer = storage::AlignedBuffer(std::max(bytes * 2, kFillBytes));
   }
   std::size_t filled = 0;
   for (const Write& write : writes) {
     const Bytes from = write.bytes.bytes();
-    std::memcpy(lane.buffer.span().data() + filled, from.data(), from.size());
+    std::memcpy(queue.buffer.span().data() + filled, from.data(), from.size());
     filled += from.size();
   }
   const std::size_t padded = storage::round_up_to_block(filled);
-  if (options_.mode != LimitMode::kGrowing && lane.position + padded > kFileBytes) {
-    lane.position = 0;
+  if (options_.mode != LimitMode::kGrowing && queue.position + padded > kFileBytes) {
+    queue.position = 0;
   }
-  TRY(lane.file->write_at(lane.position, lane.buffer.bytes().first(padded)));
-  TRY(lane.file->sync());
-  lane.position += padded;
+  TRY(queue.file->write_at(queue.position, queue.buffer.bytes().first(padded)));
+  TRY(queue.file->sync());
+  queue.position += padded;
   return {};
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 
-// The disk part of the limit: writes bytes to files by group commit.
+// The disk half of `logctl bench limit`, which measures what the hardware allows without a log:
+// writes bytes to files by group commit.
 //
 //     write(file, bytes) ---> waiting of that file ---> a worker takes all of it: one write, one
 //                                                       fdatasync ---> completed, wake()
@@ -76,18 +77,18 @@ class LimitDisk {
     Payload bytes;
     std::uint64_t ticket = 0;
   };
-  struct Lane;
+  struct FileQueue;
 
   LimitDisk(Options options, std::vector<std::unique_ptr<storage::File>> files);
   void run_worker();
-  Result<void> flush(Lane& lane, const std::vector<Write>& writes);
+  Result<void> flush(FileQueue& queue, const std::vector<Write>& writes);
 
   const Options options_;
-  std::vector<std::unique_ptr<Lane>> lanes_;
+  std::vector<std::unique_ptr<FileQueue>> queues_;
   mutable Mutex mutex_;
   ConditionVariable ready_changed_;
-  // Lanes that wait for a worker.
-  std::deque<Lane*> ready_ GUARDED_BY(mutex_);
+  // Queues that wait for a worker.
+  std::deque<FileQueue*> ready_ GUARDED_BY(mutex_);
   std::vector<std::uint64_t> completed_ GUARDED_BY(mutex_);
   std::optional<Error> failure_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false;

@@ -1,5 +1,7 @@
 #pragma once
 
+// One file that `logctl follow` reads: FollowedFile, and the cutting of its bytes into lines.
+
 #include <array>
 #include <chrono>
 #include <cstddef>

@@ -1,5 +1,7 @@
 #pragma once
 
+// Backups and restores in a simulation, and the store in memory that they use.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>

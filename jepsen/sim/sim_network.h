@@ -1,5 +1,7 @@
 #pragma once
 
+// The network of a simulation: SimNetwork, and the links between its machines.
+
 #include <array>
 #include <cstddef>
 #include <cstdint>

@@ -17,7 +17,7 @@ namespace lignum::net {
 // Reads the groups of a running cluster for a backup, with the request `read_group`. Blocks.
 class ClusterReader {
  public:
-  // Sends a request to the leader of its group and returns the result; tries again after passing
+  // Sends a request to the leader of its group and returns the result; tries again after transient
   // failures. Simulations run their events until the reply is there.
   using Ask = std::function<CallResult(wire::Request)>;
   explicit ClusterReader(Ask ask) : ask_(std::move(ask)) {}

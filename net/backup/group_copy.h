@@ -1,5 +1,7 @@
 #pragma once
 
+// Copies one group into a backup: GroupCopy, and its check that each shard continues.
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>

@@ -29,9 +29,10 @@ namespace lignum::net {
 // A tail without sockets. It finds the start position in each shard, reads all shards at the same
 // time, and returns their records in one order (tail_merge.h).
 //
-// Owned by the shell's Tail and called under its lock; does no input or output. Missing records are
-// always reported, as a Gap or an error. Memory: the shards share buffer_bytes_max, but each may
-// always hold one batch. kLast also needs one position for each requested record.
+// Owned by a Tail (client.h) and called under its lock; does no input or output. Missing records
+// are always reported, as a Gap or an error. Memory: the shards share buffer_bytes_max, but each
+// may always hold one batch. A start at the last N records also needs one position for each
+// requested record.
 //
 //     kResolving --names--> kLocating --bounds--> kReading
 //                              |   ^                 ^
@@ -121,7 +122,7 @@ class TailReader {
   [[nodiscard]] Result<void> open(TailShard& shard);
   // Returns nothing after fail(), and at the end of the batch, which it then removes.
   [[nodiscard]] std::optional<Tail::Item> take_record(Current& current);
-  // Null if no shard has counts to return.
+  // Null if no shard has a count of records from its node (TailOptions::count).
   [[nodiscard]] TailShard* counted_shard() const;
   // Returns nothing, and calls fail(), unless gaps may be skipped.
   [[nodiscard]] std::optional<Tail::Item> take_gap(TailShard& shard);

@@ -1,6 +1,7 @@
 #pragma once
 
-// An immutable table of all streams, by name and id, with the group of each shard.
+// An immutable table of all streams, by name and id, with the group of each shard. It also has the
+// nodes, and the replicas of each group.
 //
 // The state machine of group 0 creates a new table whenever the catalogue changes. All threads
 // share it as shared_ptr<const RoutingTable>. `epoch` rises with every change.
@@ -37,16 +38,16 @@ struct StreamRoute {
   friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
 };
 
-// Counts the changes after which older replicas do not understand all commands in the logs. A node
-// tells its version when it joins and when it says hello; 0: it did not. Raise it together with
-// storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users.
+// The version of the commands in the logs: it rises when older replicas would not understand one. A
+// node tells its version when it joins and when it says hello; 0: it did not. Raise it together
+// with storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users.
 inline constexpr std::uint32_t kCommandVersion = 2;
 
 struct NodeRoute {
   ReplicaId replica;
   // host:port; empty until the node has been heard of.
   std::string address;
-  // Of its last start that was heard of; see NodeHello in net/proto/client.proto.
+  // Identify its latest known start; see NodeHello in net/proto/client.proto.
   std::uint64_t start = 0;
   std::uint64_t start_mark = 0;
   std::uint32_t command_version = 0;

@@ -1,5 +1,7 @@
 #pragma once
 
+// Accepts connections: Listener, and the count that limits them.
+
 #include <chrono>
 #include <cstddef>
 #include <cstdint>

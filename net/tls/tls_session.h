@@ -1,5 +1,7 @@
 #pragma once
 
+// An encrypted connection around any session, and the keys of the side that dials.
+
 #include <openssl/types.h>
 
 #include <cstddef>

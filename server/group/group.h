@@ -1,5 +1,7 @@
 #pragma once
 
+// What data groups and the meta group have in common.
+
 #include <atomic>
 #include <cstdint>
 #include <functional>

@@ -1,5 +1,7 @@
 #pragma once
 
+// The files of one group on a node: its log, its images and its hard state.
+
 #include <cstddef>
 #include <memory>
 #include <optional>

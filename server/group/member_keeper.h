@@ -19,24 +19,11 @@
 
 namespace lignum::server {
 
-// Gives a group the members that the catalogue wants: each new node becomes a learner first and
-// votes once it has caught up.
-//
-// Owned by a group, called on its lane; only a leader acts. One step at a time, tried again every
-// kTickUs while something is missing. A member that the catalogue has no more keeps its seat until
-// its successor votes: the two change places in one joint change.
-
 // Who should belong to a group.
 struct WantedMembers {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> learners;
 };
-
-// Returns `catalogue`, but a member that answers keeps its place on its node, also if the catalogue
-// names another replica for that node. It does so if the node was to give up its replica, and was
-// chosen again before that was done. A node cannot have both. `peers` are those of a leader.
-[[nodiscard]] WantedMembers keep_members(WantedMembers catalogue, const raft::Membership& now,
-                                         std::span<const raft::PeerStatus> peers);
 
 // Returns the next change on the way from the members `now` to those that the catalogue wants;
 // empty if there is none, or not yet. If fewer than three should vote, a second voter would only be
@@ -56,9 +43,16 @@ struct WantedMembers {
 //
 // A group may be moved away from a node and back before it has followed. The catalogue then wants a
 // new replica there, but the node can make it only when the group has removed the old one. That one
-// is as good.
-[[nodiscard]] WantedMembers keep_members(WantedMembers wanted, const raft::Membership& now);
+// is as good, if it answers. `peers` are those of a leader.
+[[nodiscard]] WantedMembers keep_members(WantedMembers wanted, const raft::Membership& now,
+                                         std::span<const raft::PeerStatus> peers);
 
+// Gives a group the members that the catalogue wants: each new node becomes a learner first and
+// votes once it has caught up.
+//
+// Owned by a group, called on its lane; only a leader acts. One step at a time, tried again every
+// kTickUs while something is missing. A member that the catalogue has no more stays until
+// its successor votes: the two change places in one joint change.
 class MemberKeeper {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
@@ -85,8 +79,8 @@ class MemberKeeper {
  private:
   void step();
   // Gives the leadership to a voter that stays in the group. Returns false if no such voter is
-  // ready. A leader never removes itself: it could be the only replica with that entry. Then it
-  // would not vote for the others, who lack the entry, and could not be elected itself.
+  // ready. A leader never removes itself: it could be the only replica with the entry that removes
+  // it. Then it would not vote for the others, who lack the entry, and could not be elected itself.
   [[nodiscard]] bool hand_over();
   [[nodiscard]] WantedMembers wanted() const;
 

@@ -1,5 +1,7 @@
 #pragma once
 
+// Where the other nodes are: AddressBook, and the file that keeps it over a restart.
+
 #include <cstdint>
 #include <map>
 #include <optional>

@@ -1,5 +1,7 @@
 #pragma once
 
+// The connections that this node dials: a PeerLink to each node, and all of them in Peers.
+
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>

@@ -1,5 +1,7 @@
 #pragma once
 
+// The sending end of a connection to another node, without the socket, and its queue.
+
 #include <array>
 #include <cstddef>
 #include <deque>

@@ -43,13 +43,13 @@ class JsonBody {
 [[nodiscard]] const boost::json::value* find_member(const boost::json::value& object,
                                                     std::initializer_list<std::string_view> names);
 
-// The list in an object whose only purpose is to have it: the next level of a request.
+// The array inside a wrapper object, such as "logRecords": the next level of a request.
 struct PartList {
   // Empty if the object does not have it.
   std::span<const boost::json::value> parts = {};
-  // Names what was not understood in the object, and may have had records; mostly empty.
+  // Describes members of the object that are not understood and may hold records. Empty if none.
   std::string trouble = {};
-  // How many.
+  // How many records they may hold.
   std::uint64_t lost = 0;
 };
 // `names` are those of the list; members named `others` may stand beside it. `where` names the list
