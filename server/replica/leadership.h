@@ -21,7 +21,7 @@ namespace lignum::server {
 // campaigns at once when the leader's process has ended. All of it is advice to the core: safety
 // depends on none of it.
 //
-// A part of a replica; called from its lane, and not after the replica has halted.
+// A part of a replica; called from its lane.
 class Leadership {
  public:
   // How long a stop may spend on handing leadership over: enough for two attempts.
