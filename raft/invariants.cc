@@ -1,6 +1,5 @@
 #include "raft/invariants.h"
 
-#include <cstddef>
 #include <optional>
 
 #include "raft/base/check.h"

@@ -1,13 +1,11 @@
 // Changes of membership by joint consensus (Raft thesis 4.1, 4.2.1, 4.2.2, 4.3). Part of Core; see
 // core_state.h.
 
-#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <span>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"

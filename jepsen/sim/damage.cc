@@ -30,7 +30,7 @@
 #include "storage/log/log_mark.h"
 #include "storage/log/log_survey.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segmented_log.h"
+#include "storage/log/segment_preparation.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/snapshot_image.h"
 

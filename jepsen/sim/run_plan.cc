@@ -24,7 +24,7 @@
 #include "storage/format/data_layout.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segmented_log.h"
+#include "storage/log/segment_preparation.h"
 #include "storage/node/hard_state_file.h"
 #include "storage/node/image_transfer.h"
 

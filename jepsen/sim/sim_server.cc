@@ -13,6 +13,7 @@
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/message.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"

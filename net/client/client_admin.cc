@@ -16,6 +16,7 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/client_convert.h"
+#include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"

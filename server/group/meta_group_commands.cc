@@ -24,6 +24,7 @@
 #include "raft/core.h"
 #include "server/access/access_table.h"
 #include "server/base/ports.h"
+#include "server/group/group.h"
 #include "server/group/meta_group.h"
 #include "server/group/placer.h"
 #include "server/group/requests.h"

@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/asking_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/producer_batch.h"
@@ -27,9 +28,9 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "server/http/exchange.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compression.h"
-#include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"

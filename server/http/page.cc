@@ -1,5 +1,4 @@
 #include <string>
-#include <string_view>
 
 #include "server/http/backend.h"
 #include "server/http/exchange.h"

@@ -1,7 +1,6 @@
 #include "server/peer/peer_link.h"
 
 #include <fmt/format.h>
-#include <netinet/in.h>
 #include <netinet/tcp.h>
 
 #include <algorithm>
@@ -27,7 +26,9 @@
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
 #include "net/rpc/connection.h"
+#include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

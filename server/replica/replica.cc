@@ -5,14 +5,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <expected>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
-#include <string_view>
-#include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -25,15 +21,10 @@
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
-#include "raft/config_history.h"
 #include "raft/core.h"
 #include "raft/entry.h"
-#include "raft/membership.h"
 #include "raft/messages.h"
-#include "raft/options.h"
 #include "raft/output.h"
-#include "raft/quorum.h"
-#include "server/base/halted.h"
 #include "server/base/ports.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
@@ -44,10 +35,8 @@
 #include "server/replica/upkeep.h"
 #include "server/snapshot/checkpoints.h"
 #include "storage/format/checksums.h"
-#include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
-#include "storage/node/image_transfer.h"
 
 namespace lignum::server {
 

@@ -6,22 +6,16 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <expected>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
-#include <string_view>
-#include <tuple>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "net/peer/peer_message.h"
-#include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
-#include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
@@ -30,10 +24,7 @@
 #include "raft/core.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
-#include "raft/messages.h"
-#include "raft/options.h"
 #include "raft/output.h"
-#include "raft/quorum.h"
 #include "server/base/halted.h"
 #include "server/base/ports.h"
 #include "server/base/state_machine.h"
@@ -47,11 +38,8 @@
 #include "server/replica/replica.h"
 #include "server/replica/upkeep.h"
 #include "server/snapshot/checkpoints.h"
-#include "storage/format/checksums.h"
 #include "storage/format/file.h"
-#include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
-#include "storage/node/image_transfer.h"
 
 namespace lignum::server {
 

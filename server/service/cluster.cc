@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"

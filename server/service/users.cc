@@ -13,6 +13,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "server/access/access_table.h"
+#include "server/access/caller.h"
 #include "server/group/meta_group.h"
 #include "server/group/requests.h"
 #include "server/meta/stream_settings.h"

@@ -22,6 +22,7 @@
 #include "server/base/state_machine.h"
 #include "server/replica/log_writer.h"
 #include "server/snapshot/checkpoints.h"
+#include "storage/format/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/log_stage.h"

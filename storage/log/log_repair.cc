@@ -21,11 +21,11 @@
 #include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/kept_entries.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/log_stage.h"
 #include "storage/log/log_survey.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment_preparation.h"
 #include "storage/log/segmented_log.h"
 
 namespace lignum::storage {

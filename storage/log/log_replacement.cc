@@ -2,7 +2,6 @@
 // one edit of the manifest, and no frame is overwritten (rule B3).
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
 #include <iterator>
 #include <memory>
@@ -15,7 +14,6 @@
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
-#include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"

@@ -16,7 +16,6 @@
 #include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/kept_entries.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"

@@ -9,15 +9,12 @@
 #include <span>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include <fmt/format.h>
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "raft/entry.h"
-#include "storage/format/byte_order.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/kept_entries.h"
@@ -25,6 +22,7 @@
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_frames.h"
+#include "storage/log/segment_preparation.h"
 #include "storage/log/segmented_log.h"
 
 namespace lignum::storage {

@@ -14,6 +14,7 @@
 #include "raft/base/payload.h"
 #include "storage/format/file.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment.h"
 
 namespace lignum::storage {
 

@@ -7,12 +7,10 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/byte_order.h"
 #include "storage/format/file.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/frame_codec.h"

@@ -1,7 +1,16 @@
 lignum_test(cli_tests
-  SOURCES cluster_access_tests.cc cluster_view_tests.cc contexts_tests.cc intake_tests.cc
-    join_tests.cc printer_tests.cc shard_comparison_tests.cc text_tests.cc
-  APART cluster_changes_tests.cc command_line_tests.cc input_tests.cc
+  SOURCES
+    cluster_access_tests.cc
+    cluster_changes_tests.cc
+    cluster_view_tests.cc
+    command_line_tests.cc
+    contexts_tests.cc
+    input_tests.cc
+    intake_tests.cc
+    join_tests.cc
+    printer_tests.cc
+    shard_comparison_tests.cc
+    text_tests.cc
   LIBRARIES lignum_cli LABELS unit)
 
 lignum_test(cli_verb_tests

@@ -23,7 +23,6 @@
 #include "net/intake/record_input.h"
 #include "net/records/level_words.h"
 #include "net/text/nearest_word.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"

@@ -1,6 +1,5 @@
 lignum_library(lignum_oracle SOURCES datadriven.cc oracle.cc PUBLIC lignum_raft)
 lignum_test(conformance_tests
-  SOURCES datadriven_tests.cc quorum_cases_tests.cc score.cc script_tests.cc step_tests.cc
-    step_vector.cc
-  APART confchange_cases_tests.cc golden.cc replay.cc
+  SOURCES confchange_cases_tests.cc datadriven_tests.cc golden.cc quorum_cases_tests.cc replay.cc
+          score.cc script_tests.cc step_tests.cc step_vector.cc
   LIBRARIES lignum_oracle lignum_world Boost::json LABELS "unit;proof")

@@ -22,7 +22,6 @@
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message.h"
-#include "net/wire/server_session.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"

@@ -9,18 +9,15 @@ lignum_test(producer_tests SOURCES producer_random_tests.cc producer_tests.cc
 lignum_test(tail_tests SOURCES tail_last_tests.cc tail_shard_tests.cc tail_tests.cc
   LIBRARIES lignum_model_cluster LABELS unit proof)
 
-lignum_test(client_core_tests
-  SOURCES client_core_tests.cc client_life_tests.cc succession_tests.cc
-  APART login_line_tests.cc
+lignum_test(client_core_tests SOURCES client_core_tests.cc client_life_tests.cc login_line_tests.cc
+  succession_tests.cc
   LIBRARIES lignum_model_cluster fmt::fmt LABELS unit)
 
 # The same cluster behind a socket.
 add_library(lignum_model_node STATIC model_node.cc)
 target_link_libraries(lignum_model_node PUBLIC lignum_model_cluster lignum_rpc)
 
-lignum_test(client_tests
-  SOURCES client_tests.cc
-  APART client_access_tests.cc
+lignum_test(client_tests SOURCES client_access_tests.cc client_tests.cc
   LIBRARIES lignum_model_node LABELS unit threads)
 
 lignum_test(logger_tests SOURCES log_queue_tests.cc log_text_tests.cc logger_tests.cc
@@ -71,6 +68,5 @@ target_link_libraries(rpc_bench PRIVATE lignum_raw_client lignum_rpc fmt::fmt)
 lignum_test(routing_tests SOURCES routing_tests.cc LIBRARIES lignum_routing LABELS unit)
 
 lignum_test(records_tests
-  SOURCES container_line_tests.cc text_line_tests.cc
-  APART outside_record_tests.cc
+  SOURCES container_line_tests.cc outside_record_tests.cc text_line_tests.cc
   LIBRARIES lignum_records LABELS unit)

@@ -7,10 +7,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
-#include "net/peer/peer_message.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
 

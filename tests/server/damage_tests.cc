@@ -18,7 +18,6 @@
 #include "jepsen/sim/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/base/halted.h"
 #include "server/group/data_group.h"

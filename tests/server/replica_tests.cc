@@ -23,6 +23,7 @@
 #include "server/base/ports.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
+#include "server/replica/clocks.h"
 #include "server/replica/disk_watch.h"
 #include "server/replica/replica.h"
 #include "server/replica/replica_boot.h"

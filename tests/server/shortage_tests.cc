@@ -9,7 +9,6 @@
 #include <optional>
 #include <string>
 
-#include "jepsen/sim/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
