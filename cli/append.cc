@@ -408,7 +408,7 @@ class Appender final : AppendListener {
     // Before it is counted: nobody waits for more than the last outcome.
     if (!first) failure_.ring();
     const bool idle = tally_.finish(tags, first);
-    // Whoever waits for these acks has sent nothing that is still to be acknowledged.
+    // All records have an outcome, and the writer of the input may wait for these lines.
     if (idle && options_.json_acks) output_.flush();
   }
 

@@ -178,7 +178,7 @@ void ListenerLane::forget(std::uint64_t id) {
   connections_.erase(found);
   shared_->counters.connections_open.fetch_sub(1);
   if (connections_.empty()) timer_.cancel();
-  // Last: whoever waits for it may then stop the lanes.
+  // This comes last, because the thread that waits for it may then stop the lanes.
   shared_->census.leave(id, address);
 }
 
