@@ -44,12 +44,12 @@ void ConfirmedClock::at_least(std::int64_t confirmed_us, const Now& now) {
   based_at_us_ = now.monotonic_us;
 }
 
-void ConfirmedClock::follow(Term term, std::int64_t confirmed_us, const Now& now) {
-  unbroken_ = true;
+void ConfirmedClock::follow(Term term, std::optional<std::int64_t> confirmed_us, const Now& now) {
   // Later messages of the same leader may have been on their way for longer.
-  if (followed_ == term) return at_least(confirmed_us, now);
-  followed_ = term;
-  base_us_ = confirmed_us;
+  if (followed_ == term) return at_least(confirmed_us.value_or(0), now);
+  unbroken_ = confirmed_us.has_value();
+  if (unbroken_) followed_ = term;
+  base_us_ = confirmed_us.value_or(0);
   based_at_us_ = now.monotonic_us;
 }
 

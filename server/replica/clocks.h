@@ -105,8 +105,10 @@ class ConfirmedClock {
   void set_unbroken() { unbroken_ = true; }
   // An applied entry proves that confirmed time is at least this.
   void at_least(std::int64_t confirmed_us, const Now& now);
-  // Takes over the count that the leader of `term` sent.
-  void follow(Term term, std::int64_t confirmed_us, const Now& now);
+  // Takes over the count that the leader of `term` sent. A leader that has lost its count sends
+  // none, and continues from the newest note. Then this count is forgotten, too: measured by it,
+  // the records under the next notes of that leader would seem older than they are.
+  void follow(Term term, std::optional<std::int64_t> confirmed_us, const Now& now);
 
   // Checks whether the distance of the wall clock is stable. Called about once a second.
   void look_at_wall(const Now& now);

@@ -246,9 +246,7 @@ void Replica::hear_time(const net::PeerMessage& message) {
   const Term term = raft::term_of(*sent);
   const bool of_leader = std::holds_alternative<raft::AppendEntries>(sent->body) ||
                          std::holds_alternative<raft::Heartbeat>(sent->body);
-  if (of_leader && term >= core_.term() && message.confirmed_us) {
-    confirmed_clock_.follow(term, *message.confirmed_us, now);
-  }
+  if (of_leader && term >= core_.term()) confirmed_clock_.follow(term, message.confirmed_us, now);
 }
 
 void Replica::supply(const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {

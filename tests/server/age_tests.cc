@@ -12,6 +12,8 @@
 #include "jepsen/sim/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/types.h"
+#include "server/base/ports.h"
+#include "server/replica/clocks.h"
 #include "server/service/call.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
@@ -206,6 +208,20 @@ TEST_F(NodeAge, RecordsOfAWrongClockGoInTimeAndHoldUpNoOthers) {
       EXPECT_EQ(deleted(), 3U) << signed_by;
     }
   }
+}
+
+TEST(ConfirmedClock, ALeaderThatHasLostItsCountMakesItsFollowersForgetTheirs) {
+  const auto at = [](std::int64_t us) { return Now{.monotonic_us = us}; };
+  ConfirmedClock clock(ConfirmedClock::kProofUs, at(0));
+  clock.follow(Term(1), 5000, at(0));
+  clock.follow(Term(2), std::nullopt, at(100));
+  EXPECT_FALSE(clock.unbroken());
+  EXPECT_EQ(clock.at(at(100)), 0);
+  clock.follow(Term(2), 3000, at(200));
+  // A message of that leader that was on its way for longer.
+  clock.follow(Term(2), std::nullopt, at(300));
+  EXPECT_TRUE(clock.unbroken());
+  EXPECT_EQ(clock.at(at(300)), 3100);
 }
 
 TEST_F(NodeAge, AnIdleNodeWritesNothing) {
