@@ -43,11 +43,13 @@ struct Number {
 };
 
 std::optional<Number> leading_number(std::string_view text) {
+  // For a long double that may be "nan" or "inf", libstdc++ 12 reads on until it finds a NUL byte.
+  const std::string digits(text.substr(0, text.find_first_not_of("0123456789.")));
   Exact value = 0;
-  const auto [end, error] =
-      std::from_chars(text.data(), text.data() + text.size(), value, std::chars_format::fixed);
-  if (error != std::errc{} || value < 0 || !std::isfinite(value)) return std::nullopt;
-  return Number{.value = value, .rest = text.substr(static_cast<std::size_t>(end - text.data()))};
+  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), value,
+                                            std::chars_format::fixed);
+  if (error != std::errc{} || !std::isfinite(value)) return std::nullopt;
+  return Number{.value = value, .rest = text.substr(static_cast<std::size_t>(end - digits.data()))};
 }
 
 template <std::size_t kCount>
