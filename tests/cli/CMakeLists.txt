@@ -2,15 +2,13 @@ lignum_test(cli_tests
   SOURCES
     cluster_access_tests.cc
     cluster_changes_tests.cc
-    cluster_view_tests.cc
     command_line_tests.cc
     contexts_tests.cc
     input_tests.cc
-    intake_tests.cc
     join_tests.cc
     printer_tests.cc
     shard_comparison_tests.cc
-    text_tests.cc
+  APART cluster_view_tests.cc intake_tests.cc text_tests.cc
   LIBRARIES lignum_cli LABELS unit)
 
 lignum_test(cli_verb_tests

@@ -1,8 +1,10 @@
 lignum_test(http_formats_tests
-  SOURCES logql_tests.cc loki_push_tests.cc loki_replies_tests.cc otlp_tests.cc
+  SOURCES logql_tests.cc loki_push_tests.cc loki_replies_tests.cc
+  APART otlp_tests.cc
   LIBRARIES lignum_http_formats lignum_query LABELS unit)
 lignum_test(http_service_tests
-  SOURCES access_tests.cc certificate_tests.cc gate_tests.cc http_client.cc http_service_tests.cc loki_reading_tests.cc record_sender_tests.cc repeated_push_tests.cc
+  SOURCES access_tests.cc certificate_tests.cc gate_tests.cc http_service_tests.cc loki_reading_tests.cc record_sender_tests.cc repeated_push_tests.cc
+  APART http_client.cc
   LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
 
 # These scripts need only Python's standard library.

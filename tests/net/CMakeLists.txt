@@ -6,7 +6,8 @@ target_link_libraries(lignum_model_cluster PUBLIC
 lignum_test(producer_tests SOURCES producer_random_tests.cc producer_tests.cc
   LIBRARIES lignum_model_cluster LABELS unit proof)
 
-lignum_test(tail_tests SOURCES tail_last_tests.cc tail_shard_tests.cc tail_tests.cc
+lignum_test(tail_tests SOURCES tail_last_tests.cc tail_shard_tests.cc
+  APART tail_tests.cc
   LIBRARIES lignum_model_cluster LABELS unit proof)
 
 lignum_test(client_core_tests SOURCES client_core_tests.cc client_life_tests.cc login_line_tests.cc
@@ -68,5 +69,6 @@ target_link_libraries(rpc_bench PRIVATE lignum_raw_client lignum_rpc fmt::fmt)
 lignum_test(routing_tests SOURCES routing_tests.cc LIBRARIES lignum_routing LABELS unit)
 
 lignum_test(records_tests
-  SOURCES container_line_tests.cc outside_record_tests.cc text_line_tests.cc
+  SOURCES container_line_tests.cc outside_record_tests.cc
+  APART text_line_tests.cc
   LIBRARIES lignum_records LABELS unit)

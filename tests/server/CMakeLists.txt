@@ -6,8 +6,8 @@ lignum_test(server_replica_tests
     catch_up_tests.cc
     disk_watch_tests.cc
     repair_image_fetch_tests.cc
-    replica_tests.cc
     transfer_pace_tests.cc
+  APART replica_tests.cc
   LIBRARIES lignum_group lignum_sim LABELS server)
 lignum_test(server_peer_tests
   SOURCES clock_watch_tests.cc member_keeper_tests.cc peer_link_tests.cc peer_tests.cc
@@ -17,8 +17,9 @@ lignum_test(server_node_tests
           users_tests.cc watch_tests.cc
   LIBRARIES lignum_service lignum_client lignum_query lignum_sim LABELS server)
 lignum_test(server_cluster_tests
-  SOURCES address_tests.cc age_tests.cc clock_tests.cc cluster_random_tests.cc cluster_tests.cc full_disks_tests.cc leader_spread_tests.cc lost_quorum_tests.cc
-          placer_tests.cc stuck_disk_tests.cc user_cluster_tests.cc
+  SOURCES address_tests.cc age_tests.cc cluster_random_tests.cc user_cluster_tests.cc
+  APART clock_tests.cc cluster_tests.cc full_disks_tests.cc leader_spread_tests.cc
+    lost_quorum_tests.cc placer_tests.cc stuck_disk_tests.cc
   LIBRARIES lignum_service lignum_sim lignum_peer LABELS server proof)
 lignum_test(server_snapshot_tests
   SOURCES snapshot_tests.cc LIBRARIES lignum_service lignum_sim lignum_peer LABELS server proof)
@@ -42,22 +43,22 @@ lignum_test(server_state_tests
   SOURCES
     admission_tests.cc
     append_ages_tests.cc
-    eviction_tests.cc
     meta_state_tests.cc
     producer_table_tests.cc
     replica_placement_tests.cc
     retention_tests.cc
-    shard_state_tests.cc
-    state_random_tests.cc
     user_book_tests.cc
+  APART eviction_tests.cc shard_state_tests.cc state_random_tests.cc
   LIBRARIES lignum_state LABELS "unit;proof")
 
 lignum_test(server_space_tests
-  SOURCES shortage_tests.cc size_tests.cc space_tests.cc
+  SOURCES shortage_tests.cc size_tests.cc
+  APART space_tests.cc
   LIBRARIES lignum_service lignum_sim
   LABELS server)
 lignum_test(server_disk_tests
-  SOURCES checkpoint_backlog_tests.cc damage_tests.cc disk_fault_tests.cc evidence_tests.cc
-          read_gap_tests.cc rollback_tests.cc
+  SOURCES checkpoint_backlog_tests.cc damage_tests.cc evidence_tests.cc
+          read_gap_tests.cc
+  APART disk_fault_tests.cc rollback_tests.cc
   LIBRARIES lignum_service lignum_sim
   LABELS server proof)

@@ -88,6 +88,25 @@ TEST_F(ClusterTest, WhatIsAppendedIsTheSameEverywhere) {
   expect_same_bytes();
 }
 
+TEST_F(ClusterTest, NewsOfACommitGoesWithTheNextEntriesOrSoonAfter) {
+  serve();
+  ASSERT_TRUE(settle());
+  std::size_t without_entries = 0;
+  cluster.on_deliver([&](const net::PeerMessage& message) {
+    const auto* const sent = std::get_if<raft::Message>(&message.body);
+    const auto* const entries = sent ? std::get_if<raft::AppendEntries>(&sent->body) : nullptr;
+    if (message.group == kData && entries && entries->entries.empty()) ++without_entries;
+    return true;
+  });
+  constexpr std::size_t kAppends = 20;
+  for (std::size_t i = 0; i < kAppends; ++i) ASSERT_TRUE(append(1));
+  EXPECT_LT(without_entries, kAppends);
+  // Much less than the time to the next heartbeat.
+  cluster.advance(5'000);
+  EXPECT_TRUE(agree_on(kData));
+  cluster.on_deliver(nullptr);
+}
+
 TEST_F(ClusterTest, ANodeOnANewDiskSaysNothingForTheMemberThatItWas) {
   serve();
   const std::size_t wiped = (*cluster.leader(kData) + 1) % 3;

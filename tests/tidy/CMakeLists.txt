@@ -1,5 +1,6 @@
 lignum_test(tidy_test
-  SOURCES documents.cc edges.cc sizes.cc sources.cc tree.cc floors.cc tidy_test.cc
+  SOURCES documents.cc edges.cc sizes.cc sources.cc tree.cc tidy_test.cc
+  APART floors.cc
   LIBRARIES lignum_vocabulary
   LABELS tidy)
 target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
