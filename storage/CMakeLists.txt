@@ -33,6 +33,13 @@ lignum_library(lignum_files
   PUBLIC lignum_formats
   PRIVATE leveldb::leveldb PkgConfig::XXHASH fmt::fmt)
 
+# What a search knows of a segment without reading it.
+lignum_library(lignum_finder
+  SOURCES
+    finder/finder.cc
+    finder/finder_writer.cc
+  PUBLIC lignum_formats)
+
 # The segmented, append-only log of a group.
 lignum_library(lignum_log
   SOURCES
@@ -49,11 +56,14 @@ lignum_library(lignum_log
     log/segment_writer.cc
     log/segmented_log.cc
     log/segment_frames.cc
+    log/idle_jobs.cc
+    log/log_search.cc
+    log/packed_file.cc
   APART
     log/segment_index.cc
     log/manifest.cc
     log/frame_codec.cc
-  PUBLIC lignum_formats
+  PUBLIC lignum_finder lignum_formats
   PRIVATE fmt::fmt)
 
 # The offline checker of a data directory.

@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
@@ -292,6 +293,23 @@ Result<std::vector<std::byte>> compress(Codec codec, Bytes bytes) {
 }
 
 Result<std::vector<std::byte>> compress_quickly(Bytes bytes) { return zstd(bytes, 1); }
+
+Result<void> decompress_exactly(Bytes bytes, std::span<std::byte> out) {
+  // To make a context takes as long as to unpack a small piece.
+  thread_local const std::unique_ptr<ZSTD_DCtx, std::size_t (*)(ZSTD_DCtx*)> kContext(
+      ZSTD_createDCtx(), ZSTD_freeDCtx);
+  // Without memory this must not look like damage.
+  CHECK(kContext != nullptr);
+  const std::size_t length =
+      ZSTD_decompressDCtx(kContext.get(), out.data(), out.size(), bytes.data(), bytes.size());
+  if (length == out.size()) return {};
+  return damaged(Codec::kZstd, "not a frame of the expected size");
+}
+
+std::size_t decompressed_bytes(Bytes bytes, std::size_t bytes_max) {
+  const std::uint64_t size = ZSTD_getFrameContentSize(bytes.data(), bytes.size());
+  return size <= bytes_max ? size : 0;
+}
 
 Result<std::vector<std::byte>> decompress(Codec codec, Bytes bytes, std::size_t bytes_max) {
   switch (codec) {

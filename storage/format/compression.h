@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -34,6 +35,12 @@ enum class Codec : std::uint8_t { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, k
 
 // As compress() with kZstd, at level 1: up to twice as fast, and a little larger.
 [[nodiscard]] Result<std::vector<std::byte>> compress_quickly(Bytes bytes);
+
+// Decompresses one zstd frame that fills `out`; kCorrupt if it is anything else. Each thread that
+// calls it keeps about 200 KiB for the next call.
+[[nodiscard]] Result<void> decompress_exactly(Bytes bytes, std::span<std::byte> out);
+// The size that a zstd frame says it has decompressed. 0 if it says none, or more than `bytes_max`.
+[[nodiscard]] std::size_t decompressed_bytes(Bytes bytes, std::size_t bytes_max);
 
 // Decompresses all of `bytes`. kTooLarge if the result would exceed `bytes_max`; kCorrupt if
 // `bytes` is not exactly one stream of this codec.

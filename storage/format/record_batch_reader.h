@@ -38,6 +38,16 @@ class BatchReader {
   // Returns the next record, or null after the last one. The next call overwrites the record.
   // kInvalidArgument, naming the record, if it cannot be decoded; the reader is then at its end.
   [[nodiscard]] Result<const RecordView*> next();
+  // Passes over records without decoding them, until `wanted` returns true for the bytes of one.
+  template <class Wanted>
+  void skip_until(Wanted wanted) {
+    for (; next_record_ < header_.record_count; ++next_record_) {
+      RecordCursor after = records_;
+      const Bytes record = after.take(after.varint());
+      if (after.broken() || wanted(record)) return;
+      records_ = after;
+    }
+  }
 
  private:
   BatchReader() = default;

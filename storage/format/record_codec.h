@@ -11,6 +11,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
@@ -51,6 +52,13 @@ class RecordWriter {
 
   std::span<std::byte> out_;
 };
+
+// Adds `value` as a zigzag varint to the end of `out`.
+inline void append_varint(std::vector<std::byte>& out, std::int64_t value) {
+  const std::size_t bytes = varint_bytes(value);
+  out.resize(out.size() + bytes);
+  RecordWriter(std::span(out).last(bytes)).varint(value);
+}
 
 // Reads varints and fields from borrowed bytes. After a read past the end, or of a varint longer
 // than 10 bytes, the cursor is broken: all later reads return zeros and empty values.

@@ -11,6 +11,7 @@
 // lane and advances durable(). Changes staged while a job is running are written by the next job
 // (group commit).
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -84,6 +85,38 @@ struct ShardReadOptions {
 using KeptRead = std::move_only_function<Result<std::vector<KeptItem>>()>;
 using MarkSearch = std::move_only_function<Result<std::optional<LogMark>>()>;
 
+// What a search (log_search.h) has found.
+struct SearchResult {
+  std::vector<Entry> wanted;
+  // The last batch that it has dealt with. Empty if it got nowhere.
+  struct Last {
+    Offset end;
+    TimeUs append_time = 0;
+  };
+  std::optional<Last> last;
+};
+// May run on any thread and is called once. It keeps the segments that it needs open.
+using SearchPlan = std::move_only_function<SearchResult()>;
+
+// Builds a finder or packs a segment (idle_jobs.h). Uses no state of the lane, and may outlive the
+// log, but not its directory. No failure does any harm.
+class IdleJob {
+ public:
+  virtual ~IdleJob() = default;
+  // Does the work, which may take seconds. Nobody has to wait for it.
+  virtual Result<void> run() = 0;
+  // After a successful run(), on a thread that others may wait for: puts the result in its place.
+  // Not to be begun once the log is closed.
+  virtual Result<void> publish() = 0;
+  // Makes run() end soon. Any thread.
+  void cancel() { cancelled_ = true; }
+  [[nodiscard]] bool cancelled() const { return cancelled_; }
+
+ private:
+  std::atomic<bool> cancelled_ = false;
+};
+
+class BatchJudge;
 class LogStage;
 
 class Log {
@@ -153,6 +186,9 @@ class Log {
   // returned.
   [[nodiscard]] virtual std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                              const ShardReadOptions& options) = 0;
+  // Searches the same entries, and returns those that `judge` wants.
+  [[nodiscard]] virtual SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
+                                                std::shared_ptr<BatchJudge> judge) = 0;
   // Returns the first offset of the first entry of the shard whose append time is at or after
   // `time`, or nothing if there is no such entry.
   [[nodiscard]] virtual std::optional<Offset> find_time(ShardKey shard, TimeUs time) const = 0;
@@ -177,6 +213,16 @@ class Log {
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_clean(Index durable_image) = 0;
   // Called on the lane after `job` ran. If it failed, the log is unchanged.
   virtual void complete_clean(std::unique_ptr<FlushJob> job, bool ok) = 0;
+
+  // Returns the next job for entries up to `applied`, or null if there is nothing to do now. One
+  // job is out at a time.
+  [[nodiscard]] virtual std::unique_ptr<IdleJob> take_idle(Index /*applied*/) { return nullptr; }
+  // Called on the lane with the outcome of the job. Returns its error if the log gives up the
+  // segment; after a shortage the job comes again.
+  [[nodiscard]] virtual Result<void> complete_idle(IdleJob& /*job*/,
+                                                   const Result<void>& /*outcome*/) {
+    return {};
+  }
 
   // ---- Snapshots: sending a log with holes to another replica, and replacing this log by one.
 
@@ -203,11 +249,16 @@ class Log {
   virtual void complete_restore(std::unique_ptr<FlushJob> job) = 0;
 
   struct Usage {
-    std::uint64_t bytes = 0;       // size of the segment files
+    std::uint64_t bytes = 0;       // size of the segments, as if none were packed
     std::uint64_t live_bytes = 0;  // size of the entries that are still needed
     std::uint64_t segments = 0;
     // Those that the cleaner would delete or rewrite, given an image of all that it was told.
     std::uint64_t wasteful_segments = 0;
+    // What segments and finders take on the disk, and the finders' part of that.
+    std::uint64_t disk_bytes = 0;
+    std::uint64_t finder_bytes = 0;
+    // Sealed segments that still have to get a finder, or to be packed.
+    std::uint64_t waiting_segments = 0;
   };
   [[nodiscard]] virtual Usage usage() const = 0;
   // Returns every shard that has entries in the log, live or dead. After a restart, a state machine

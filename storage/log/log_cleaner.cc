@@ -61,9 +61,11 @@ class Copier {
     std::sort(alive.begin(), alive.end(),
               [](const Location& a, const Location& b) { return a.position < b.position; });
     mark_ = source_.record().before;
-    for (const Location& at : alive) {
-      TRY_ASSIGN(entries, source_.read_sound({&at, 1}, at.bytes));
-      TRY(add(entries.front()));
+    constexpr std::size_t kReadBytes = std::size_t{1} << 20;
+    for (std::span<const Location> rest = alive; !rest.empty();) {
+      TRY_ASSIGN(entries, source_.read_sound(rest, kReadBytes));
+      for (const Entry& entry : entries) TRY(add(entry));
+      rest = rest.subspan(entries.size());
     }
     if (mark_.id.index < source_.record().after.id.index) {
       skip_to(source_.record().after);

@@ -61,6 +61,9 @@ struct LogContents {
   [[nodiscard]] std::unique_ptr<ReadPlan> read(Index from, Index to, std::size_t bytes_max) const;
   [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
                                                      const ShardReadOptions& options) const;
+  // In log_search.cc.
+  [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
+                                        std::shared_ptr<BatchJudge> judge) const;
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const;
   [[nodiscard]] std::optional<TimeUs> append_time_at(ShardKey shard, Offset offset) const;
   [[nodiscard]] Index index_at(TimeUs time) const;

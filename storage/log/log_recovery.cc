@@ -24,6 +24,7 @@
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
+#include "storage/log/packed_file.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_frames.h"
 #include "storage/log/segment_index.h"
@@ -120,7 +121,7 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                                               directory_.path(), kManifestName, record.id.value()));
     }
     const std::string name = segment_file_name(record.id);
-    auto file = directory_.open(name, OpenMode::kRead);
+    auto file = open_segment(directory_, name);
     if (!file && file.error().code() != Errc::kNotFound) return std::unexpected(file.error());
     if (!file) {
       return fail(Errc::kCorrupt, fmt::format("{}/{}: a segment of the log is missing: {}",
@@ -132,8 +133,13 @@ Result<void> LogRecovery::open_segments(const Manifest& manifest) {
                                               "long",
                                               directory_.path(), name, size, record.file_bytes));
     }
+    Segment::Extras extras;
+    if (const PackedFile* const packed = as_packed(**file)) {
+      extras = {.packed_bytes = packed->stored_bytes(), .packing_tried = true};
+    }
     log_->contents_.segments.push_back(
         std::make_shared<Segment>(options_.owner(), record, directory_, std::move(*file)));
+    log_->contents_.active()->extras() = std::move(extras);
     TRY(active ? open_active(record) : open_sealed(record));
   }
   return {};
@@ -174,6 +180,9 @@ Result<void> LogRecovery::open_sealed(const SegmentRecord& record) {
   TRY_ASSIGN(index, segment->load_index());
   segment->seal(record, index);
   segment->release();
+  // The first search finds out whether it is sound.
+  const auto finder = segment->open_finder();
+  if (finder) segment->set_finder((*finder)->size().value_or(0));
   return {};
 }
 
@@ -291,14 +300,9 @@ Result<void> LogRecovery::settle_names(const Manifest& manifest) {
 Result<void> LogRecovery::remove_debris(const Manifest& manifest) {
   TRY_ASSIGN(names, directory_.list());
   for (const std::string& name : names) {
-    const bool segment = name.ends_with(".seg");
-    if (!segment && name != kManifestSpareName) continue;
-    const bool listed = std::any_of(
-        manifest.segments.begin(), manifest.segments.end(),
-        [&](const SegmentRecord& record) { return segment_file_name(record.id) == name; });
-    if (listed) continue;
+    if (!is_debris(name, manifest)) continue;
     // Numbers of removed files are not used again.
-    if (segment) {
+    if (name.ends_with(kSegmentSuffix)) {
       const auto number = std::strtoull(name.c_str(), nullptr, 16);
       log_->spares_.skip_to(SegmentId(number + 1));
     }

@@ -53,7 +53,7 @@ Result<std::unique_ptr<LogRepair>> LogRepair::begin(Directory& directory,
   // Do not reuse the number of any existing file, whether the manifest lists it or not.
   TRY_ASSIGN(names, directory.list());
   for (const std::string& name : names) {
-    if (!name.ends_with(".seg")) continue;
+    if (!name.ends_with(kSegmentSuffix)) continue;
     const SegmentId next(std::strtoull(name.c_str(), nullptr, 16) + 1);
     repair->next_number_ = std::max(repair->next_number_, next);
   }

@@ -20,6 +20,7 @@
 #include "storage/log/kept_entries.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
+#include "storage/log/packed_file.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_frames.h"
 #include "storage/log/segment_preparation.h"
@@ -291,7 +292,9 @@ Result<SurveyedSegment> survey_segment(Directory& directory, const SegmentRecord
   SurveyedSegment out{.record = record, .segment = nullptr, .trouble = {}, .frames = {}};
   const std::string name = segment_file_name(record.id);
   const std::string path = directory.path() + "/" + name;
-  auto file = directory.open(name, OpenMode::kRead);
+  auto file = open_segment(directory, name);
+  // If neither end can be read, nobody knows whether it is packed. The rest may have sound frames.
+  if (!file && file.error().code() == Errc::kIo) file = directory.open(name, OpenMode::kRead);
   if (!file && file.error().code() != Errc::kNotFound) return std::unexpected(file.error());
   if (!file) {
     out.sound = false;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <expected>
 #include <functional>
 #include <memory>
@@ -174,7 +175,26 @@ Result<std::unique_ptr<File>> make_spare(Directory& directory) {
 
 }  // namespace
 
-std::string segment_file_name(SegmentId id) { return fmt::format("{:016x}.seg", id.value()); }
+std::string segment_file_name(SegmentId id) {
+  return fmt::format("{:016x}{}", id.value(), kSegmentSuffix);
+}
+
+std::string finder_file_name(SegmentId id) {
+  return fmt::format("{:016x}{}", id.value(), kFinderSuffix);
+}
+
+std::string unfinished_file_name(SegmentId id) {
+  return fmt::format("{:016x}{}", id.value(), kUnfinishedSuffix);
+}
+
+bool is_debris(const std::string& name, const Manifest& manifest) {
+  if (!name.ends_with(kSegmentSuffix) && !name.ends_with(kFinderSuffix)) {
+    return name == kManifestSpareName || name.ends_with(kUnfinishedSuffix);
+  }
+  const SegmentId id(std::strtoull(name.c_str(), nullptr, 16));
+  return std::ranges::find(manifest.segments, id, &SegmentRecord::id) == manifest.segments.end() ||
+         (name != segment_file_name(id) && name != finder_file_name(id));
+}
 
 Result<ManifestRead> read_manifest(Directory& directory) {
   TRY_ASSIGN(file, directory.open(kManifestName, OpenMode::kRead));

@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -57,7 +58,15 @@ struct Manifest {
   friend bool operator==(const Manifest&, const Manifest&) = default;
 };
 
+inline constexpr std::string_view kSegmentSuffix = ".seg";
+inline constexpr std::string_view kFinderSuffix = ".find";
+// Of a finder or a packed segment that is being written.
+inline constexpr std::string_view kUnfinishedSuffix = ".part";
 [[nodiscard]] std::string segment_file_name(SegmentId id);
+[[nodiscard]] std::string finder_file_name(SegmentId id);
+[[nodiscard]] std::string unfinished_file_name(SegmentId id);
+// True for a file that a log has made, and that is no part of the log which `manifest` describes.
+[[nodiscard]] bool is_debris(const std::string& name, const Manifest& manifest);
 
 // The result of read_manifest().
 struct ManifestRead {

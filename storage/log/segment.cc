@@ -21,6 +21,7 @@
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
+#include "storage/log/packed_file.h"
 #include "storage/log/segment_index.h"
 
 namespace lignum::storage {
@@ -29,6 +30,8 @@ namespace {
 
 // Frames of other shards between two wanted ones are read along rather than skipped, up to this.
 constexpr std::size_t kReadGapMax = std::size_t{16} << 10;
+// In a packed segment they lie in other pieces. This much allows for a marker.
+constexpr std::size_t kPackedReadGapMax = 128;
 // One read is not larger, unless a single frame is.
 constexpr std::size_t kReadBytesMax = std::size_t{1} << 20;
 
@@ -63,25 +66,37 @@ void Segment::release() {
   file_.reset();
 }
 
-Result<std::shared_ptr<const File>> Segment::file() const {
+Result<std::shared_ptr<const File>> Segment::open() const {
   {
     const MutexLock lock(mutex_);
     if (file_ != nullptr) return file_;
   }
-  auto opened = directory_.open(segment_file_name(id_), OpenMode::kRead);
+  auto opened = open_segment(directory_, segment_file_name(id_));
   if (opened) return std::shared_ptr<const File>(std::move(*opened));
   if (opened.error().code() != Errc::kNotFound) return std::unexpected(opened.error());
   return fail(Errc::kCorrupt, fmt::format("{}: a segment of the log is missing", path_));
 }
 
+void Segment::set_finder(std::uint64_t bytes) {
+  extras_.finder_bytes = bytes;
+  extras_.fresh_finders = {};
+  finder_lost_ = false;
+}
+
+Result<std::unique_ptr<File>> Segment::open_finder() const {
+  return directory_.open(finder_file_name(id_), OpenMode::kRead);
+}
+
 Result<void> Segment::hold_open() {
-  TRY_ASSIGN(opened, file());
+  TRY_ASSIGN(opened, open());
   const MutexLock lock(mutex_);
   file_ = std::move(opened);
   return {};
 }
 
 void remove_segment_file(Directory& directory, const SegmentPtr& segment) {
+  // It has values of the records in clear text.
+  (void)directory.remove(finder_file_name(segment->id()));
   // Only who holds a segment can hand it on, so one holder stays one.
   if (segment.use_count() > 1 && !segment->hold_open()) return;
   (void)directory.remove(segment_file_name(segment->id()));
@@ -93,8 +108,8 @@ bool Segment::index_resident() const {
 }
 
 Result<void> Segment::read_exactly(std::uint64_t position, std::span<std::byte> out) const {
-  TRY_ASSIGN(open, file());
-  return read_exactly(*open, position, out);
+  TRY_ASSIGN(file, open());
+  return read_exactly(*file, position, out);
 }
 
 Result<void> Segment::read_exactly(const File& file, std::uint64_t position,
@@ -144,23 +159,26 @@ Result<Entry> Segment::entry_in(const Payload& block, std::uint64_t begin,
 }
 
 Segment::Reading Segment::read(std::span<const Location> locations, std::size_t bytes_max) const {
+  const auto file = open();
+  if (!file) return {.entries = {}, .error = file.error()};
+  return read(**file, locations, bytes_max);
+}
+
+Segment::Reading Segment::read(const File& file, std::span<const Location> locations,
+                               std::size_t bytes_max) const {
+  const std::size_t gap_max = as_packed(file) == nullptr ? kReadGapMax : kPackedReadGapMax;
   Reading reading;
   std::size_t taken = 0;
   std::size_t first = 0;
   // Of neighbours that are read at once; one where they could not be.
   std::size_t together = locations.size();
-  const auto open = file();
-  if (!open) {
-    reading.error = open.error();
-    return reading;
-  }
   while (first < locations.size() && (taken < bytes_max || first == 0)) {
     const std::uint64_t begin = locations[first].position;
     std::uint64_t end = begin + locations[first].bytes;
     std::size_t last = first + 1;
     std::size_t wanted = taken + locations[first].bytes;
     while (last < locations.size() && last - first < together && wanted < bytes_max &&
-           locations[last].position <= end + kReadGapMax &&
+           locations[last].position <= end + gap_max &&
            locations[last].position + locations[last].bytes - begin <= kReadBytesMax) {
       end = std::uint64_t{locations[last].position} + locations[last].bytes;
       wanted += locations[last].bytes;
@@ -169,7 +187,7 @@ Segment::Reading Segment::read(std::span<const Location> locations, std::size_t 
     // Not a vector, which would be zeroed first: half the cost of a read from the page cache.
     const std::size_t bytes = end - begin;
     auto buffer = std::make_shared_for_overwrite<std::byte[]>(bytes);
-    if (auto read = read_exactly(**open, begin, std::span(buffer.get(), bytes)); !read) {
+    if (auto read = read_exactly(file, begin, std::span(buffer.get(), bytes)); !read) {
       if (last - first > 1) {
         together = 1;
         continue;

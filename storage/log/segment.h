@@ -5,6 +5,7 @@
 // Shared by the log and the ReadPlans that still read from it: a segment that the cleaner removed
 // stays readable until the last of them is gone. Immutable once sealed; safe from any thread.
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <list>
@@ -50,6 +51,20 @@ struct SegmentOwner {
 
 class Segment {
  public:
+  // What idle jobs (idle_jobs.h) have made of it.
+  struct Extras {
+    // The size of its file, if that is packed.
+    std::optional<std::uint64_t> packed_bytes{};
+    bool packing_tried = false;
+    // The size of its finder on the disk; 0 if it has none.
+    std::uint64_t finder_bytes = 0;
+    // Until it has one: finders in memory, in log order, for its entries up to `fresh_until`.
+    std::vector<Payload> fresh_finders{};
+    Index fresh_until{};
+    // A job has failed. No other one is tried until the log is opened again.
+    bool given_up = false;
+  };
+
   // `directory` outlives the segment. With `file` it is open until release(); without one it is
   // opened for each read, so that a log needs no descriptor for each of its segments.
   Segment(SegmentOwner owner, const SegmentRecord& record, Directory& directory,
@@ -69,6 +84,16 @@ class Segment {
   [[nodiscard]] const std::map<ShardKey, ShardSummary>& shards() const { return shards_; }
   // Bytes of entry frames.
   [[nodiscard]] std::uint64_t entry_bytes() const { return entry_bytes_; }
+
+  // These four are for the lane alone.
+  [[nodiscard]] Extras& extras() { return extras_; }
+  [[nodiscard]] const Extras& extras() const { return extras_; }
+  void set_finder(std::uint64_t bytes);
+  [[nodiscard]] bool has_finder() const { return extras_.finder_bytes != 0 && !finder_lost_; }
+  // Fails as Directory::open().
+  [[nodiscard]] Result<std::unique_ptr<File>> open_finder() const;
+  // The finder is missing or damaged, and has to be built again.
+  void lose_finder() { finder_lost_ = true; }
 
   // By the lane, before anybody else sees the segment as sealed. The footer may still be on its
   // way to the disk: `index` stays in memory until release().
@@ -97,14 +122,18 @@ class Segment {
   // wrote them: files may be mixed up while this process runs. Stops once bytes_max is passed,
   // after at least one.
   [[nodiscard]] Reading read(std::span<const Location> locations, std::size_t bytes_max) const;
-  // The same; fails where one of them cannot be read.
+  // The same from a file of open(), for a reader that comes back.
+  [[nodiscard]] Reading read(const File& file, std::span<const Location> locations,
+                             std::size_t bytes_max) const;
+  // kCorrupt if the file is missing, kIo or kTooManyFiles.
+  [[nodiscard]] Result<std::shared_ptr<const File>> open() const EXCLUDES(mutex_);
+  // As read(); fails where one of them cannot be read.
   [[nodiscard]] Result<std::vector<Entry>> read_sound(std::span<const Location> locations,
                                                       std::size_t bytes_max) const;
   // `out.size()` bytes from `position`; kCorrupt when the file is too short.
   [[nodiscard]] Result<void> read_exactly(std::uint64_t position, std::span<std::byte> out) const;
 
  private:
-  [[nodiscard]] Result<std::shared_ptr<const File>> file() const EXCLUDES(mutex_);
   [[nodiscard]] Result<void> read_exactly(const File& file, std::uint64_t position,
                                           std::span<std::byte> out) const;
   [[nodiscard]] Result<Entry> entry_in(const Payload& block, std::uint64_t begin,
@@ -117,6 +146,8 @@ class Segment {
   SegmentRecord record_;
   std::map<ShardKey, ShardSummary> shards_;
   std::uint64_t entry_bytes_ = 0;
+  Extras extras_;
+  std::atomic<bool> finder_lost_ = false;
   mutable Mutex mutex_;
   std::shared_ptr<const SegmentIndex> resident_ GUARDED_BY(mutex_);
   std::shared_ptr<const File> file_ GUARDED_BY(mutex_);
@@ -124,8 +155,8 @@ class Segment {
 
 using SegmentPtr = std::shared_ptr<Segment>;
 
-// Removes the file of a segment that no manifest and no log holds any more. Readers that still hold
-// it keep the file open. What cannot be removed now is debris at the next boot. Any thread.
+// Removes the files of a segment that no manifest and no log holds any more. Readers that still
+// hold it keep the file open. What cannot be removed now is debris at the next boot. Any thread.
 void remove_segment_file(Directory& directory, const SegmentPtr& segment);
 
 // The footers read last, so that a reader does not read one for every request. Shared by the

@@ -14,6 +14,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/finder/finder_writer.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
@@ -39,6 +40,9 @@ inline constexpr std::size_t kReserveFromBytes = std::size_t{32} << 10;
 // Of the newest entries of a group, for readers that follow.
 inline constexpr std::size_t kTailCacheBytes = std::size_t{8} << 20;
 
+// The active segment gets another finder when so many of its bytes have none.
+inline constexpr std::size_t kFreshFinderBytes = std::size_t{1} << 20;
+
 struct SegmentedLogOptions {
   GroupId group;
   GroupIncarnation incarnation;
@@ -52,6 +56,13 @@ struct SegmentedLogOptions {
   std::size_t reserve_from_bytes = kReserveFromBytes;
   // No segment is prepared unless this much would stay free beside it.
   std::uint64_t free_bytes_min = std::uint64_t{16} << 20;
+  // Without it no finders are built. Called on the thread of idle jobs.
+  DescribeBatch describe{};
+  std::size_t fresh_finder_bytes = kFreshFinderBytes;
+  std::size_t finder_memory_bytes = FinderWriter::kMemoryBytes;
+  // Without it nothing is packed. Called each time before a packed segment takes its place, on the
+  // thread that publishes; after an error it does not.
+  std::function<Result<void>()> before_packing{};
 
   [[nodiscard]] SegmentOwner owner() const { return {.group = incarnation, .node = node}; }
 };

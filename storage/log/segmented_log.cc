@@ -106,7 +106,14 @@ SegmentedLog::SegmentedLog(Directory& directory, const SegmentedLogOptions& opti
     : files_{.directory = directory, .options = options, .manifest = std::move(manifest)},
       contents_(options.tail_cache_bytes),
       spares_(files_),
-      cleaner_(files_, contents_, spares_) {}
+      cleaner_(files_, contents_, spares_),
+      idle_(files_, contents_) {}
+
+Log::Usage SegmentedLog::usage() const {
+  Usage usage = cleaner_.usage();
+  idle_.add_to(usage);
+  return usage;
+}
 
 Result<void> SegmentedLog::create(Directory& directory, const SegmentedLogOptions& options) {
   const SegmentRecord record{.id = SegmentId(1),

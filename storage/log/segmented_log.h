@@ -4,6 +4,7 @@
 //
 //     manifest               the live segments, in order (manifest.h)
 //     <segment id>.seg       a segment (frame_codec.h)
+//     <segment id>.find      its finder, if it has one (idle_jobs.h)
 //     manifest.new, other    debris: what a crash left half made; removed at boot
 //
 // The life of a segment. It is *prepared* in the background (segment_preparation.h), so that later
@@ -46,6 +47,7 @@
 #include "raft/entry.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
+#include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/log_cleaner.h"
 #include "storage/log/log_mark.h"
@@ -85,8 +87,9 @@ struct RecoveryReport {
   std::uint64_t scanned_bytes = 0;
 };
 
-// Writes the log. Its other three tasks have classes of their own: LogContents finds entries,
-// SpareSegments prepares segments, and LogCleaner frees them.
+// Writes the log. Its other tasks have classes of their own: LogContents finds entries,
+// SpareSegments prepares segments, IdleJobs makes them small and searchable, and LogCleaner frees
+// them.
 class SegmentedLog final : public Log {
  public:
   // Makes an empty log, durably, in an empty directory.
@@ -151,6 +154,10 @@ class SegmentedLog final : public Log {
                                                      const ShardReadOptions& options) override {
     return contents_.read_shard(shard, options);
   }
+  [[nodiscard]] SearchPlan search_shard(ShardKey shard, const ShardReadOptions& options,
+                                        std::shared_ptr<BatchJudge> judge) override {
+    return contents_.search_shard(shard, options, std::move(judge));
+  }
   [[nodiscard]] std::optional<Offset> find_time(ShardKey shard, TimeUs time) const override {
     return contents_.find_time(shard, time);
   }
@@ -179,12 +186,20 @@ class SegmentedLog final : public Log {
   void complete_clean(std::unique_ptr<FlushJob> job, bool ok) override {
     cleaner_.complete_clean(std::move(job), ok);
   }
-  [[nodiscard]] Usage usage() const override { return cleaner_.usage(); }
+  [[nodiscard]] Usage usage() const override;
   [[nodiscard]] std::optional<std::uint64_t> shard_bytes_below(ShardKey shard,
                                                                Offset offset) const override {
     return cleaner_.shard_bytes_below(shard, offset);
   }
   [[nodiscard]] std::size_t starts_known() const { return cleaner_.starts_known(); }
+
+  // Finders and packing.
+  [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied) override {
+    return idle_.take_idle(applied);
+  }
+  [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome) override {
+    return idle_.complete_idle(job, outcome);
+  }
 
  private:
   friend class LogRecovery;
@@ -213,6 +228,7 @@ class SegmentedLog final : public Log {
   LogContents contents_;
   SpareSegments spares_;
   LogCleaner cleaner_;
+  IdleJobs idle_;
 
   std::unique_ptr<SegmentWriter> writer_;
   // Frames and footer of the active segment fit in here without growing the file.

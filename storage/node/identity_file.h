@@ -33,9 +33,11 @@ inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
 // A running node raises its version to this when all nodes understand the newest commands, because
 // an older build would take them for damage. To be raised with net::kCommandVersion. 7: users.
 inline constexpr std::uint32_t kDataFormatVersionCommands = 7;
+// A node raises its version to this before it packs its first segment.
+inline constexpr std::uint32_t kDataFormatVersionPacked = 8;
 // This build reads all versions from kDataFormatVersion to this one.
 inline constexpr std::uint32_t kDataFormatVersionNewest =
-    std::max(kDataFormatVersionMembers, kDataFormatVersionCommands);
+    std::max({kDataFormatVersionMembers, kDataFormatVersionCommands, kDataFormatVersionPacked});
 // Largest number of members in an identity.
 inline constexpr std::size_t kIdentityMembersMax = 64;
 

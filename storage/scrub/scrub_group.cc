@@ -17,6 +17,7 @@
 #include "storage/format/file.h"
 #include "storage/log/log_mark.h"
 #include "storage/log/manifest.h"
+#include "storage/log/packed_file.h"
 #include "storage/node/image_transfer.h"
 #include "storage/node/snapshot_image.h"
 #include "storage/scrub/scrub_report.h"
@@ -164,6 +165,12 @@ class LogScrub {
                     .meaning = kGroupHalts});
       return guess;
     }
+    const auto file = open_segment(directory_, name);
+    if (const PackedFile* const packed = file ? as_packed(**file) : nullptr) {
+      ledger_.begin(path);
+      scrub_packed_segment(ledger_, group_, record, *packed);
+      return guess;
+    }
     const auto bytes = begin_file(ledger_, directory_, name, path);
     if (!bytes) return guess;
     const LogMark mark = record.sealed ? scrub_sealed_segment(ledger_, group_, record, *bytes)
@@ -177,8 +184,10 @@ class LogScrub {
       return segment_file_name(record.id) == name;
     });
     if (listed || name == kManifestName) return;
-    if (name.ends_with(".seg") || name == kManifestSpareName) {
+    if (is_debris(name, manifest)) {
       list_leftover(ledger_, directory_, name, path_ + "/" + name);
+    } else if (name.ends_with(kFinderSuffix)) {
+      list_file(ledger_, directory_, name, path_ + "/" + name, ByteUse::kFinder, "");
     } else {
       list_file(ledger_, directory_, name, path_ + "/" + name, ByteUse::kUnused,
                 "logd does not know this name and leaves it alone");

@@ -37,6 +37,10 @@ std::string_view byte_use_name(ByteUse use) {
       return "skip";
     case ByteUse::kCutOff:
       return "cut-off entries";
+    case ByteUse::kPacked:
+      return "packed segment";
+    case ByteUse::kFinder:
+      return "finder";
     case ByteUse::kFooter:
       return "footer";
     case ByteUse::kManifest:

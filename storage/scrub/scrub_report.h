@@ -24,6 +24,8 @@ enum class ByteUse : std::uint8_t {
   kMarkers,    // marker frames
   kSkips,      // skip frames
   kCutOff,     // frames that a truncation removed from the log
+  kPacked,     // a packed segment, with all of the above in it
+  kFinder,     // not checked here: a search checks what it reads, and has a bad one built again
   kFooter,     // the footer of a sealed segment
   kManifest,   // a copy of the manifest
   kHardState,  // copies of the groups' terms and votes
@@ -36,7 +38,7 @@ enum class ByteUse : std::uint8_t {
   kDamaged,    // should be one of the above, but is damaged
   kUnused,     // files that the server does not read
 };
-inline constexpr std::size_t kByteUses = 16;
+inline constexpr std::size_t kByteUses = 18;
 
 // "header", "entries", "zero tail" ...
 [[nodiscard]] std::string_view byte_use_name(ByteUse use);

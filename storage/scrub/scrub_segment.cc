@@ -3,10 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -15,6 +18,7 @@
 #include "storage/format/record_batch.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
+#include "storage/log/packed_file.h"
 #include "storage/log/segment_frames.h"
 #include "storage/log/segment_index.h"
 #include "storage/scrub/scrub_report.h"
@@ -252,7 +256,50 @@ void check_footer(ScrubLedger& ledger, const ScrubbedGroup& group, const Segment
   ledger.use_until(end, trouble.empty() ? ByteUse::kFooter : ByteUse::kDamaged);
 }
 
+// Passes the findings in an unpacked segment on. Its map is not that of any file.
+class UnpackedFindings final : public ScrubVisitor {
+ public:
+  explicit UnpackedFindings(ScrubLedger& ledger) : ledger_(ledger) {}
+  void on_file(const std::string& /*path*/, const std::vector<ByteRange>& /*map*/) override {}
+  void on_finding(const Finding& finding) override {
+    Finding unpacked = finding;
+    unpacked.what = "once it is unpacked: " + finding.what;
+    ledger_.find(unpacked);
+  }
+
+ private:
+  ScrubLedger& ledger_;
+};
+
 }  // namespace
+
+void scrub_packed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
+                          const SegmentRecord& record, const PackedFile& file) {
+  std::vector<std::byte> bytes(std::min<std::uint64_t>(file.size().value_or(0), kScrubbedFileMax));
+  const auto read = file.read_at(0, bytes);
+  const auto damaged = read ? file.check() : std::unexpected(read.error());
+  if (!damaged) {
+    ledger.damage(0, file.stored_bytes(), "the disk does not read it: " + damaged.error().message(),
+                  "a failing disk: copy the directory away before anything else");
+    ledger.use_until(file.stored_bytes(), ByteUse::kDamaged);
+    return ledger.end_file();
+  }
+  for (const PackedFile::Range& range : *damaged) {
+    ledger.damage(range.position, range.bytes, "a part of the packed segment fails its checksum",
+                  "records are touched only if other findings in this file say so");
+    ledger.use_until(std::min(range.position, file.stored_bytes()), ByteUse::kPacked);
+    ledger.use_until(std::min(range.position + range.bytes, file.stored_bytes()),
+                     ByteUse::kDamaged);
+  }
+  ledger.use_until(file.stored_bytes(), ByteUse::kPacked);
+  UnpackedFindings findings(ledger);
+  ScrubLedger unpacked(findings);
+  unpacked.begin(ledger.path());
+  (void)scrub_sealed_segment(unpacked, group, record, bytes);
+  ledger.totals().entries += unpacked.totals().entries;
+  ledger.totals().records += unpacked.totals().records;
+  ledger.end_file();
+}
 
 LogMark scrub_sealed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
                              const SegmentRecord& record, Bytes file) {

@@ -7,6 +7,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/log/manifest.h"
+#include "storage/log/packed_file.h"
 #include "storage/scrub/scrub_report.h"
 
 namespace lignum::storage {
@@ -27,5 +28,10 @@ struct ScrubbedGroup {
                                            const SegmentRecord& record, Bytes file);
 [[nodiscard]] LogMark scrub_active_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
                                            const SegmentRecord& record, Bytes file);
+
+// Checks a packed segment: its own checksums, and then the segment in it. Ends the file in the
+// ledger.
+void scrub_packed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
+                          const SegmentRecord& record, const PackedFile& file);
 
 }  // namespace lignum::storage

@@ -23,6 +23,8 @@ lignum_test(log_tests
           log_anew_tests.cc log_files_tests.cc log_read_damage_tests.cc log_repair_tests.cc log_restore_tests.cc segment_preparation_tests.cc segmented_log_tests.cc
   APART log_damage_tests.cc
   LIBRARIES lignum_log lignum_sim LABELS "unit;proof")
+lignum_test(packing_tests
+  SOURCES packing_tests.cc LIBRARIES lignum_scrub lignum_sim LABELS "unit;proof")
 lignum_test(scrub_tests
   SOURCES scrub_tests.cc scrub_damage_tests.cc
   LIBRARIES lignum_scrub lignum_sim LABELS "unit;proof")

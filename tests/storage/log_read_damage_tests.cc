@@ -145,8 +145,9 @@ TEST_F(LogReadDamage, ATruncationThatCannotReadChangesNothing) {
     disk.flip(place.file, place.byte + 100, 4);
     EXPECT_EQ(errc_of(world.log().truncate_after(last)), Errc::kCorrupt);
     disk.flip(place.file, place.byte + 100, 4);
-    disk.fail({.op = DiskOp::kRead, .nth = 1, .error = Errc::kIo});
+    disk.fail({.op = DiskOp::kRead, .error = Errc::kIo, .span = FaultSpan::kUntilCleared});
     EXPECT_EQ(errc_of(world.log().truncate_after(last)), Errc::kIo);
+    disk.clear_faults();
     EXPECT_EQ(world.log().last(), end);
     EXPECT_EQ(read(base(0)).entries->size(), batches.size());
     ASSERT_TRUE(world.log().truncate_after(last));

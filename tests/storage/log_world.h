@@ -121,7 +121,7 @@ class LogWorld {
     Entry entry;
     payload_bytes = std::max(payload_bytes, kBatchHeaderBytes);
     std::vector<std::byte> bytes(payload_bytes);
-    for (std::byte& byte : bytes) byte = static_cast<std::byte>(random_.below(256));
+    for (std::byte& byte : bytes) byte = static_cast<std::byte>(random_.below(byte_values));
     entry.header.group = options.incarnation;
     entry.header.index = log_->last().index.next();
     entry.header.term = Term(term_);
@@ -224,6 +224,8 @@ class LogWorld {
   LogModel model;
   SegmentedLogOptions options = log_options();
   LogEvidence evidence;
+  // Payloads with fewer can be compressed.
+  std::uint64_t byte_values = 256;
 
  private:
   std::unique_ptr<Directory> directory_;

@@ -1,0 +1,309 @@
+#include "storage/log/log_search.h"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/finder/finder.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/checksums.h"
+#include "storage/format/file.h"
+#include "storage/log/log.h"
+#include "storage/log/log_reads.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+namespace {
+
+// Batches are gathered up to this size, and read at once.
+constexpr std::size_t kGatheredBytes = std::size_t{1} << 20;
+// What a batch costs that is not read: its place in the footer, and the decision.
+constexpr std::size_t kPassedBatchBytes = 128;
+// What it costs to open a finder.
+constexpr std::size_t kOpenedFinderBytes = std::size_t{8} << 10;
+// Limits for what the lane copies into one plan.
+constexpr std::size_t kPlannedSegmentsMax = 1024;
+constexpr std::size_t kPlannedBatchesMax = 32'768;
+
+// A segment, and what the lane knew of it when the search was planned.
+struct SearchedSegment {
+  SegmentPtr segment;
+  // The key of its finder on the disk, if it has one. Otherwise those in memory.
+  std::optional<Hash128> finder;
+  std::vector<Payload> fresh_finders;
+  // Only of the active segment: the batches to search. Others have them in their footers.
+  std::optional<std::vector<ShardEntry>> batches;
+};
+
+SearchedSegment searched_of(const SegmentPtr& segment) {
+  SearchedSegment searched{.segment = segment, .finder = {}, .fresh_finders = {}, .batches = {}};
+  if (segment->has_finder()) {
+    searched.finder = finder_key(*segment);
+  } else {
+    searched.fresh_finders = segment->extras().fresh_finders;
+  }
+  return searched;
+}
+
+// One search. Methods that return a bool return false if it has to end.
+class ShardSearch {
+ public:
+  ShardSearch(const ShardReadOptions& options, BatchJudge& judge)
+      : options_(options), judge_(judge), next_(options.from) {}
+
+  [[nodiscard]] SearchResult take() { return std::move(result_); }
+
+  bool add(Entry entry) {
+    const EntryHeader& header = entry.header;
+    if (header.base_offset > next_) return false;
+    next_ = header.base_offset + header.record_count;
+    if ((header.level_mask & options_.level_mask) != 0) return look(std::move(entry));
+    result_.last = {.end = next_, .append_time = header.append_time};
+    return true;
+  }
+
+  bool add(const SearchedSegment& searched, FooterCache& footers, ShardKey shard) {
+    searched_ = &searched;
+    footers_ = &footers;
+    shard_ = shard;
+    index_.reset();
+    file_.reset();
+    if (searched.finder) {
+      auto file = searched.segment->open_finder();
+      if (file && !use(Finder(std::move(*file), *searched.finder, shard))) return false;
+      if (!file && !is_shortage(file.error())) searched.segment->lose_finder();
+    }
+    for (const Payload& fresh : searched.fresh_finders) {
+      if (!use(Finder(fresh, kFreshFinderKey, shard))) return false;
+    }
+    const Offset end = searched.batches ? options_.below : searched.segment->shards().at(shard).end;
+    return walk(end, nullptr);
+  }
+
+ private:
+  [[nodiscard]] bool has_room() const {
+    const std::size_t most = result_.wanted.empty() ? kSearchBytesMax : options_.bytes_max;
+    const bool few = result_.wanted.size() < kSearchBatchesMax;
+    // Every search gets somewhere.
+    return !result_.last || (work_ < most && few && !judge_.full());
+  }
+
+  bool use(Finder finder) {
+    const std::optional<FinderSummary>& summary = finder.summary();
+    bool goes_on = true;
+    if (summary && summary->first <= next_ && next_ < summary->end) {
+      const bool matters = judge_.begin(finder);
+      if (!summary->whole || summary->end > options_.below ||
+          (matters && !tally_at_once(finder, *summary))) {
+        goes_on = walk(summary->end, &finder);
+      } else {
+        next_ = summary->end;
+        result_.last = {.end = next_, .append_time = summary->last_append};
+      }
+      judge_.end();
+    }
+    if (finder.damaged()) searched_->segment->lose_finder();
+    work_ += kOpenedFinderBytes + finder.work();
+    return goes_on && has_room();
+  }
+
+  // With small batches, or many shards, the footer is far larger than the columns of one shard. It
+  // is not needed if the judge can tally all of them as one batch. Returns false if nothing was
+  // done.
+  bool tally_at_once(Finder& finder, const FinderSummary& summary) {
+    constexpr std::uint64_t kFooterBytesPerRecord = 16;
+    const Segment& segment = *searched_->segment;
+    const std::uint64_t records = summary.end - summary.first;
+    if (!searched_->finder || next_ != summary.first ||
+        segment.record().footer_bytes < kFooterBytesPerRecord * records ||
+        finder.batches().empty()) {
+      return false;
+    }
+    const FinderBatch all{.base = summary.first,
+                          .count = static_cast<std::uint32_t>(records),
+                          .block = finder.blocks(),
+                          .earliest = summary.earliest,
+                          .latest = summary.latest};
+    // The judge may want only some append times.
+    for (const TimeUs time : {segment.shards().at(shard_).first_time, summary.last_append}) {
+      const ShardEntry batch{
+          .base = all.base, .count = all.count, .level_mask = summary.levels, .append_time = time};
+      if (judge_.need(batch, all) != BatchJudge::Need::kTally) return false;
+    }
+    judge_.tally();
+    return true;
+  }
+
+  // Empty if the footer cannot be read.
+  [[nodiscard]] std::span<const ShardEntry> batches() {
+    if (searched_->batches) return *searched_->batches;
+    if (index_ == nullptr) {
+      index_ = footers_->get(*searched_->segment).value_or(nullptr);
+      // Searches of many shards then stay close together, and find the footers in the cache.
+      work_ += FooterCache::kFootersMax * searched_->segment->record().footer_bytes;
+    }
+    const auto* const found = index_ == nullptr ? nullptr : index_->find(shard_);
+    if (found == nullptr) return {};
+    return *found;
+  }
+
+  // Goes through the batches from next_ to `end`.
+  bool walk(Offset end, Finder* finder) {
+    end = std::min(end, options_.below);
+    if (next_ >= end) return true;
+    const std::span<const ShardEntry> all = batches();
+    const auto described = finder == nullptr ? std::span<const FinderBatch>() : finder->batches();
+    auto at = std::ranges::partition_point(
+        all, [this](const ShardEntry& batch) { return batch.base + batch.count <= next_; });
+    auto seen = described.begin();
+    for (; at != all.end() && next_ < end && at->base <= next_; ++at) {
+      while (seen != described.end() && seen->base < at->base) ++seen;
+      const bool known =
+          seen != described.end() && seen->base == at->base && seen->count == at->count;
+      BatchJudge::Need need = BatchJudge::Need::kNothing;
+      if ((at->level_mask & options_.level_mask) != 0) {
+        need = known ? judge_.need(*at, *seen) : BatchJudge::Need::kRecords;
+      }
+      if (!serve(*at, need)) return false;
+    }
+    return read_gathered() && next_ >= end;
+  }
+
+  bool serve(const ShardEntry& batch, BatchJudge::Need need) {
+    next_ = batch.base + batch.count;
+    if (need == BatchJudge::Need::kRecords) {
+      gathered_.push_back({.position = batch.position, .bytes = batch.bytes});
+      gathered_bytes_ += batch.bytes;
+      return gathered_bytes_ < std::min(kGatheredBytes, options_.bytes_max) || read_gathered();
+    }
+    if (need == BatchJudge::Need::kTally) {
+      if (!read_gathered()) return false;
+      judge_.tally();
+    }
+    work_ += kPassedBatchBytes;
+    (gathered_.empty() ? result_.last : after_gathered_) = {.end = next_,
+                                                            .append_time = batch.append_time};
+    return !gathered_.empty() || has_room();
+  }
+
+  bool read_gathered() {
+    if (gathered_.empty()) return true;
+    const Segment& segment = *searched_->segment;
+    if (file_ == nullptr) file_ = segment.open().value_or(nullptr);
+    if (file_ == nullptr) return false;
+    Segment::Reading reading = segment.read(*file_, gathered_, gathered_bytes_);
+    for (Entry& entry : reading.entries) {
+      if (!look(std::move(entry))) return false;
+    }
+    if (reading.entries.size() < gathered_.size()) return false;
+    if (after_gathered_ && after_gathered_->end == next_) result_.last = after_gathered_;
+    gathered_.clear();
+    gathered_bytes_ = 0;
+    return true;
+  }
+
+  bool look(Entry entry) {
+    const EntryHeader& header = entry.header;
+    const BatchJudge::Verdict verdict = judge_.look(entry);
+    work_ += kPassedBatchBytes + std::max(verdict.bytes, entry.payload.size());
+    result_.last = {.end = header.base_offset + header.record_count,
+                    .append_time = header.append_time};
+    if (verdict.wanted) result_.wanted.push_back(std::move(entry));
+    return has_room();
+  }
+
+  const ShardReadOptions options_;
+  BatchJudge& judge_;
+  SearchResult result_;
+  // The first offset that is not decided. Batches before it may still wait in gathered_.
+  Offset next_;
+  std::size_t work_ = 0;
+
+  // The segment that is being searched. Its footer and its file are loaded when they are needed.
+  const SearchedSegment* searched_ = nullptr;
+  FooterCache* footers_ = nullptr;
+  ShardKey shard_;
+  std::shared_ptr<const SegmentIndex> index_;
+  std::shared_ptr<const File> file_;
+  std::vector<Location> gathered_;
+  std::size_t gathered_bytes_ = 0;
+  // The last batch that was left out while others were gathered.
+  std::optional<SearchResult::Last> after_gathered_;
+};
+
+}  // namespace
+
+Hash128 finder_key(const Segment& segment) {
+  const SegmentRecord& record = segment.record();
+  const std::array<std::uint64_t, 7> facts = {
+      segment.owner().group.value(), segment.id().value(),   record.before.chain.low,
+      record.before.chain.high,      record.after.chain.low, record.after.chain.high,
+      segment.entry_bytes()};
+  std::array<std::byte, sizeof facts> bytes{};
+  for (std::size_t i = 0; i < facts.size(); ++i) store_le<std::uint64_t>(bytes, 8 * i, facts.at(i));
+  return group_chain(bytes);
+}
+
+SearchPlan LogContents::search_shard(ShardKey shard, const ShardReadOptions& options,
+                                     std::shared_ptr<BatchJudge> judge) const {
+  ShardReadOptions all_levels = options;
+  all_levels.level_mask = kLevelMaskAll;
+  auto cached = cache.read(shard, all_levels);
+  // To ask a finder is faster than to look at records, even in memory.
+  if (cached &&
+      (cached->empty() || cached->front().header.index > active()->extras().fresh_until)) {
+    return [entries = std::move(*cached), options, judge = std::move(judge)]() mutable {
+      return search_entries(std::move(entries), options, *judge);
+    };
+  }
+  std::vector<SearchedSegment> searched;
+  for (const SegmentPtr& segment : segments) {
+    if (searched.size() == kPlannedSegmentsMax || !segment->record().sealed) break;
+    const auto found = segment->shards().find(shard);
+    if (found != segment->shards().end() && options.from < found->second.end &&
+        found->second.first < options.below) {
+      searched.push_back(searched_of(segment));
+    }
+  }
+  // The active segment is left to the next search if there are others: few get that far.
+  const std::vector<ShardEntry>* const newest = active_index.find(shard);
+  if (searched.empty() && newest != nullptr) {
+    const auto from = std::ranges::partition_point(
+        *newest, [&](const ShardEntry& batch) { return batch.base + batch.count <= options.from; });
+    const auto count = std::min<std::ptrdiff_t>(newest->end() - from, kPlannedBatchesMax);
+    searched.push_back(searched_of(active()));
+    searched.back().batches.emplace(from, from + count);
+  }
+  return [searched = std::move(searched), footers = footers, shard, options,
+          judge = std::move(judge)] {
+    ShardSearch search(options, *judge);
+    for (const SearchedSegment& segment : searched) {
+      if (!search.add(segment, *footers, shard)) break;
+    }
+    return search.take();
+  };
+}
+
+SearchResult search_entries(std::vector<Entry> entries, const ShardReadOptions& options,
+                            BatchJudge& judge) {
+  ShardSearch search(options, judge);
+  for (Entry& entry : entries) {
+    if (!search.add(std::move(entry))) break;
+  }
+  return search.take();
+}
+
+}  // namespace lignum::storage
