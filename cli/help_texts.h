@@ -109,6 +109,8 @@ Examples:
   logctl count app                      # one number
   logctl count app --by level
   logctl count app --by 1m -S 1h level:error
+  logctl count app --by host,status
+  logctl count app --by 10m,path --of duration_ms
   logctl count app --by host -S today -g timeout -o json)";
 
 inline constexpr const char* kStreams = R"(

@@ -50,7 +50,10 @@ json::object json_group(const NodeGroupStat& group) {
   out["log_last"] = group.last.value();
   out["log_bytes"] = group.log_bytes;
   out["live_bytes"] = group.live_bytes;
+  out["disk_bytes"] = group.disk_bytes;
+  out["finder_bytes"] = group.finder_bytes;
   out["segments"] = group.segments;
+  out["waiting_segments"] = group.waiting_segments;
   out["shards"] = group.shards;
   out["voters"] = json_nodes(group.voters);
   out["learners"] = json_nodes(group.learners);
@@ -62,6 +65,29 @@ json::object json_group(const NodeGroupStat& group) {
 std::string state_of(const NodeGroupStat& group) {
   if (!group.damage.empty()) return group.damage;
   return group.trouble.empty() ? "ok" : group.trouble;
+}
+
+// "logs: 1.2 GiB on disk, 210.0 MiB of it finders; packing saves 8.3 GiB of 9.3 GiB"
+std::string disk_line(const NodeStat& stat) {
+  NodeGroupStat all;
+  for (const NodeGroupStat& group : stat.groups) {
+    all.log_bytes += group.log_bytes;
+    all.disk_bytes += group.disk_bytes;
+    all.finder_bytes += group.finder_bytes;
+    all.waiting_segments += group.waiting_segments;
+  }
+  std::string line = fmt::format("logs: {} on disk", human_bytes(all.disk_bytes));
+  if (all.finder_bytes > 0)
+    line += fmt::format(", {} of it finders", human_bytes(all.finder_bytes));
+  const std::uint64_t saved = all.log_bytes + all.finder_bytes - all.disk_bytes;
+  if (saved > 0) {
+    line += fmt::format("; packing saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
+  }
+  if (all.waiting_segments > 0) {
+    line += fmt::format("; {} segment{} for a free core", all.waiting_segments,
+                        all.waiting_segments == 1 ? " waits" : "s wait");
+  }
+  return line;
 }
 
 json::object json_stat(const NodeStat& stat) {
@@ -98,21 +124,24 @@ Outcome run_stat(Session& session, const StatOptions& options) {
   std::string out = fmt::format(
       "node {} of cluster {}, logd {}, up {}\n"
       "data {}, {} free{}\n"
+      "{}\n"
       "memory {}, CPU {:.1f} s, {} connection{}\n"
       "since start: {} records, {} appended\n\n",
       stat.node.value(), stat.cluster_id, stat.version, human_duration(stat.uptime),
       stat.data_directory, human_bytes(stat.disk_free_bytes),
-      stat.disk_full ? " - DISK FULL: appends are refused" : "", human_bytes(stat.resident_bytes),
-      std::chrono::duration<double>(stat.cpu).count(), stat.connections,
-      stat.connections == 1 ? "" : "s", stat.appended_records, human_bytes(stat.appended_bytes));
-  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK", "LIVE",
-               "SHARDS", "STATE"});
+      stat.disk_full ? " - DISK FULL: appends are refused" : "", disk_line(stat),
+      human_bytes(stat.resident_bytes), std::chrono::duration<double>(stat.cpu).count(),
+      stat.connections, stat.connections == 1 ? "" : "s", stat.appended_records,
+      human_bytes(stat.appended_bytes));
+  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK", "UNPACKED",
+               "LIVE", "SHARDS", "STATE"});
   for (const NodeGroupStat& group : stat.groups) {
     table.add({std::to_string(group.group.value()), group.role, std::to_string(group.term.value()),
                std::to_string(group.commit.value()), std::to_string(group.applied.value()),
                fmt::format("{}-{}", group.first.value(), group.last.value()),
-               std::to_string(group.segments), human_bytes(group.log_bytes),
-               human_bytes(group.live_bytes), std::to_string(group.shards), state_of(group)});
+               std::to_string(group.segments), human_bytes(group.disk_bytes),
+               human_bytes(group.log_bytes), human_bytes(group.live_bytes),
+               std::to_string(group.shards), state_of(group)});
   }
   session.terminal.data(out + table.text());
   return code;

@@ -24,6 +24,7 @@
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
 #include "net/query/condition.h"
+#include "net/query/counting.h"
 #include "net/query/matching.h"
 #include "net/query/query.h"
 #include "net/reading/pattern_tail.h"
@@ -413,6 +414,28 @@ namespace {
 constexpr std::chrono::milliseconds kCountWait{200};
 constexpr std::uint64_t kProgressEvery = 100'000;
 
+// Says which fields or numbers the records lack.
+void explain_counts(Session& session, const TailOptions& where, const query::Query& wanted,
+                    const CountBy& by, const RecordTally& tally) {
+  std::vector<query::AskedField> asked = wanted.asked_fields();
+  if (tally.total() > 0) {
+    std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
+  }
+  if (const auto name = tally.missing_field(); name == by.field) {
+    session.terminal.status(missing_field_text(by.field, tally.other_fields()));
+  } else if (name) {
+    asked.push_back({.name = *name, .value = {}});
+  }
+  if (!by.of.empty() && tally.with_numbers() < tally.total()) {
+    session.terminal.status(fmt::format("{} of {} records have no number in '{}'",
+                                        grouped(tally.total() - tally.with_numbers()),
+                                        grouped(tally.total()), by.of));
+    if (tally.with_numbers() == 0) asked.push_back({.name = by.of, .value = {}});
+  }
+  const auto hint = search_hint(session.client, where, std::move(asked));
+  if (hint) session.terminal.status(*hint);
+}
+
 }  // namespace
 
 Outcome run_count(Session& session, const CountOptions& options) {
@@ -445,16 +468,8 @@ Outcome run_count(Session& session, const CountOptions& options) {
   }
   session.terminal.data(options.format == ListFormat::kJson ? tally.json()
                                                             : tally.chart(session.global.zone));
-  if (const auto name = tally.missing_field()) {
-    session.terminal.status(missing_field_text(*name, tally.other_fields()));
-  }
   if (!session.interrupted.load()) {
-    std::vector<query::AskedField> asked = wanted.asked_fields();
-    if (tally.total() > 0) {
-      std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
-    }
-    const auto hint = search_hint(session.client, where, std::move(asked));
-    if (hint) session.terminal.status(*hint);
+    explain_counts(session, where, wanted, options.by, tally);
     return ExitCode::kOk;
   }
   session.terminal.status("interrupted: not all records were counted");

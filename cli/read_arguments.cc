@@ -379,7 +379,8 @@ void CountArguments::declare(CLI::App& app) {
   verb.add_option("STREAM", records.words,
                   "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
       ->required();
-  verb.add_option("--by", by, "level, a duration such as 1m, or a field; without it the total");
+  verb.add_option("--by", by, "level, a duration such as 1m, a field, or several: host,status");
+  verb.add_option("--of", of, "A field with numbers: also their sum, average and percentiles");
   verb.add_option("-S,--since", records.since, "Only records from this time on");
   verb.add_option("-U,--until", records.until, "Only records before this time");
   records.filters.declare(verb);
@@ -397,6 +398,10 @@ Result<CountOptions> CountArguments::options(TimeUs now) const {
     TRY_ASSIGN(key, flag_value("--by", RecordTally::parse_by(*by)));
     options.by = std::move(key);
   }
+  if (of && (of->empty() || of->contains(','))) {
+    return fail(Errc::kInvalidArgument, "--of takes the name of one field, such as duration_ms");
+  }
+  options.by.of = of.value_or("");
   TRY_ASSIGN(format, parse_list_format(output));
   options.format = format;
   return options;

@@ -74,6 +74,7 @@ struct CountArguments {
   // Which records to count.
   ReadArguments records;
   std::optional<std::string> by;
+  std::optional<std::string> of;
   std::string output = "table";
 
   // Adds `count`.

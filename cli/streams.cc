@@ -12,6 +12,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -128,6 +130,36 @@ void tell(Session& session, const StreamDescription& stream, ListFormat format) 
                                       retention_text(stream)));
 }
 
+struct StreamSize {
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+};
+
+// Asks for the sizes of streams. A group that does not answer holds the list up only once.
+class SizeAsker {
+ public:
+  explicit SizeAsker(Client& client) : client_(client) {}
+
+  // Empty if a shard cannot be reached, or the user may not know.
+  std::optional<StreamSize> of(const StreamDescription& listed) {
+    const auto is_silent = [this](const auto& shard) { return silent_.contains(shard.group); };
+    if (std::ranges::any_of(listed.shards, is_silent)) return std::nullopt;
+    const auto stream = client_.describe_stream(listed.name);
+    if (!stream) return std::nullopt;
+    StreamSize size;
+    for (const auto& shard : stream->shards) {
+      if (shard.unavailable) silent_.insert(shard.group);
+      size.records += shard.next - shard.start;
+      size.bytes += shard.bytes;
+    }
+    return std::ranges::any_of(stream->shards, is_silent) ? std::nullopt : std::optional(size);
+  }
+
+ private:
+  Client& client_;
+  std::set<GroupId> silent_;
+};
+
 }  // namespace
 
 Outcome run_streams_create(Session& session, const StreamsCreateOptions& options) {
@@ -157,22 +189,26 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
 
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   TRY_ASSIGN(streams, session.client.list_streams());
-  if (options.format == ListFormat::kJson) {
-    for (const StreamDescription& stream : streams) {
-      session.terminal.data(json::serialize(json_stream(stream)) + "\n");
+  Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "CREATED"});
+  SizeAsker sizes(session.client);
+  for (const StreamDescription& stream : streams) {
+    const std::optional<StreamSize> size = sizes.of(stream);
+    if (options.format == ListFormat::kJson) {
+      json::object out = json_stream(stream);
+      if (size) out.insert({{"records", size->records}, {"bytes", size->bytes}});
+      session.terminal.data(json::serialize(out) + "\n");
+    } else {
+      table.add({stream.name, std::to_string(stream.shards.size()),
+                 size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
+                 retention_text(stream), short_time(stream.created, session.global.zone)});
     }
-    return ExitCode::kOk;
   }
+  if (options.format == ListFormat::kJson) return ExitCode::kOk;
   if (streams.empty()) {
     session.terminal.status("no streams yet; create one with 'logctl streams create NAME'");
-    return ExitCode::kOk;
+  } else {
+    session.terminal.data(table.text());
   }
-  Table table({"STREAM", "SHARDS", "RETENTION", "CREATED"});
-  for (const StreamDescription& stream : streams) {
-    table.add({stream.name, std::to_string(stream.shards.size()), retention_text(stream),
-               short_time(stream.created, session.global.zone)});
-  }
-  session.terminal.data(table.text());
   return ExitCode::kOk;
 }
 

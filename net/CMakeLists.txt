@@ -52,9 +52,12 @@ lignum_library(lignum_wire
 lignum_library(lignum_query
   SOURCES
     query/condition.cc
+    query/counting.cc
     query/parser.cc
+    query/prefilter.cc
     query/query.cc
     query/scanner.cc
+    query/words.cc
   APART
     query/matching.cc
   PUBLIC lignum_vocabulary

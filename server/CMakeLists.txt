@@ -32,6 +32,7 @@ lignum_library(lignum_group
     group/group_host.cc
     group/group_reader.cc
     group/group_seat.cc
+    group/idle_work.cc
     group/member_keeper.cc
     group/meta_group.cc
     group/meta_group_commands.cc
@@ -65,6 +66,14 @@ lignum_library(lignum_group
     router.cc
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema fmt::fmt)
 
+# Queries and counts on the records of a shard, with finders where there are some.
+lignum_library(lignum_search
+  SOURCES
+    search/column_counter.cc
+    search/judges.cc
+    search/sieve.cc
+  PUBLIC lignum_log lignum_query Boost::headers)
+
 # Decode, route, encode.
 lignum_library(lignum_service
   SOURCES
@@ -78,8 +87,7 @@ lignum_library(lignum_service
     service/rights.cc
     service/streams.cc
     service/users.cc
-  PUBLIC lignum_group lignum_wire_schema
-  PRIVATE lignum_query)
+  PUBLIC lignum_group lignum_search lignum_wire_schema)
 
 # Requests and replies of other log systems, for the HTTP interface.
 lignum_library(lignum_http_formats
@@ -122,6 +130,7 @@ lignum_library(lignum_http
   SOURCES
     http/append_records.cc
     http/append_run.cc
+    http/count_records.cc
     http/exchange.cc
     http/gate.cc
     http/http_service.cc
@@ -138,6 +147,7 @@ lignum_library(lignum_http
     http/http_door.cc
     http/tls_relay.cc
     http/loki_index.cc
+    http/loki_metric.cc
     http/loki_query.cc
     http/loki_tail.cc
     http/metrics.cc

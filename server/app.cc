@@ -64,7 +64,7 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::size_t kReadThreads = 2;
+constexpr std::size_t kReadThreadsMin = 2;
 
 }  // namespace
 
@@ -122,6 +122,7 @@ class App::Impl {
   std::unique_ptr<WorkPool> read_pool_;
   std::unique_ptr<WorkPool> background_pool_;
   std::unique_ptr<WorkPool> prepare_pool_;
+  std::unique_ptr<WorkPool> idle_pool_;
   std::unique_ptr<net::Lanes> lanes_;
   std::unique_ptr<LanePorts> boot_ports_;
   std::unique_ptr<GroupHost> host_;
@@ -159,8 +160,7 @@ void App::Impl::watch_directory() {
   const auto there = storage_->check();
   if (there || there.error().code() != Errc::kNotFound) {
     links_->on_tick();
-    format_raised_ =
-        format_raised_ || raise_format(storage_->root(), host_->router().table().get());
+    format_raised_ = format_raised_ || raise_format(*storage_, host_->router().table().get());
     if (const auto kept = keep_token(); !kept) {
       logging_.write(Severity::kWarn,
                      "the cluster's token is not stored yet: " + kept.error().message());
@@ -211,17 +211,21 @@ Result<void> App::Impl::open_groups() {
   TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_));
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_workers, .queue_max = SIZE_MAX});
-  read_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = kReadThreads});
+  const std::size_t cores = std::max(2U, std::thread::hardware_concurrency());
+  read_pool_ =
+      std::make_unique<WorkPool>(WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2)});
+  // One thread each: the files of a group are renamed and removed in the order of the requests.
   background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
+  idle_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .idle = true});
   // One core is left to the flush workers and the kernel.
-  const std::size_t cores = std::max(2U, std::thread::hardware_concurrency());
   lanes_ = std::make_unique<net::Lanes>(
       net::LanesOptions{.count = options.lanes == 0 ? cores - 1 : options.lanes});
   const Pools pools{.flush = flush_pool_.get(),
                     .read = read_pool_.get(),
                     .background = background_pool_.get(),
                     .prepare = prepare_pool_.get(),
+                    .idle = idle_pool_.get(),
                     .flush_times = &latencies_.flush};
   boot_ports_ = std::make_unique<LanePorts>(lanes_->context(0), pools, clock_, logging_,
                                             [](const net::PeerMessage& /*message*/) {});
@@ -229,7 +233,7 @@ Result<void> App::Impl::open_groups() {
       .root = storage_->root(),
       .bootstrap = joined.bootstrap,
       .make_log = make_segmented_log({}),
-      .open_log = open_segmented_log({.tail_cache_bytes = resources_->memory().cache}),
+      .open_log = open_segmented_log(segment_options(options, *resources_, *storage_)),
       .store = storage_->state_store(),
       .reset_store = [this] { return storage_->reset_state_store(); },
       .make_ports = [this, pools](GroupId group) -> std::unique_ptr<Ports> {
@@ -452,6 +456,7 @@ bool App::Impl::stop() {
   read_pool_.reset();
   background_pool_.reset();
   prepare_pool_.reset();
+  idle_pool_.reset();
   server_.reset();
   backups_.reset();
   links_.reset();

@@ -27,17 +27,20 @@
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
 #include "server/base/ports.h"
 #include "server/group/data_directory.h"
+#include "server/group/group_files.h"
 #include "server/group/meta_group.h"
 #include "server/meta/cluster_map.h"
 #include "server/peer/join.h"
 #include "server/process/credentials.h"
 #include "server/process/logging.h"
 #include "server/process/resources.h"
+#include "server/search/sieve.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "storage/format/disk_reserve.h"
@@ -284,9 +287,25 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   return joined;
 }
 
-bool raise_format(storage::Directory& root, const net::RoutingTable* table) {
+Result<void> NodeStorage::raise_format(std::uint32_t version) {
+  const MutexLock lock(format_mutex_);
+  return storage::raise_identity(*root_, version);
+}
+
+bool raise_format(NodeStorage& storage, const net::RoutingTable* table) {
   return table != nullptr && check_understood(table->nodes(), net::kCommandVersion) &&
-         storage::raise_identity(root, storage::kDataFormatVersionCommands);
+         storage.raise_format(storage::kDataFormatVersionCommands);
+}
+
+SegmentStoreOptions segment_options(const Options& options, const Resources& resources,
+                                    NodeStorage& storage) {
+  SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
+                               .finder_memory_bytes = resources.memory().total / 8};
+  if (options.finders) segments.describe = describe_batch;
+  // An older build would take packed segments for damage.
+  const auto raise = [&storage] { return storage.raise_format(storage::kDataFormatVersionPacked); };
+  if (options.pack) segments.before_packing = raise;
+  return segments;
 }
 
 Result<void> check_new_address(const Options& options) {

@@ -12,8 +12,10 @@
 #include "net/rpc/rpc_server.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
+#include "server/group/group_files.h"
 #include "server/group/meta_group.h"
 #include "server/peer/join.h"
 #include "server/process/credentials.h"
@@ -47,6 +49,8 @@ class NodeStorage {
   [[nodiscard]] storage::StateStore& state_store();
   // Deletes the database and creates an empty one. Must be called before any lane uses it.
   Result<void> reset_state_store();
+  // As storage::raise_identity(). May be called from any thread.
+  [[nodiscard]] Result<void> raise_format(std::uint32_t version) EXCLUDES(format_mutex_);
 
  private:
   class Store;
@@ -55,7 +59,12 @@ class NodeStorage {
   std::unique_ptr<storage::Directory> root_;
   std::unique_ptr<storage::DirectoryLock> lock_;
   std::unique_ptr<Store> store_;
+  Mutex format_mutex_;
 };
+
+// How the logs of a node are opened. `storage` must outlive them.
+[[nodiscard]] SegmentStoreOptions segment_options(const Options& options,
+                                                  const Resources& resources, NodeStorage& storage);
 
 // Adds the next step to an error that says that this user may not use the data directory `path`, a
 // file in it, or the folder in which it would be created. Returns other errors unchanged.
@@ -78,7 +87,7 @@ class NodeStorage {
 // Raises the format version in `identity` when all nodes understand the newest commands: an older
 // build must not open logs that may contain them. `table` may be null. Returns false if that has to
 // be tried again, because a node is older or the disk is full.
-[[nodiscard]] bool raise_format(storage::Directory& root, const net::RoutingTable* table);
+[[nodiscard]] bool raise_format(NodeStorage& storage, const net::RoutingTable* table);
 
 // Fails if a new data directory would be made for an address that cannot be listened on. If there
 // is one, its lock says more.

@@ -30,6 +30,7 @@
 #include "storage/log/log_mark.h"
 #include "storage/log/log_survey.h"
 #include "storage/log/manifest.h"
+#include "storage/log/packed_file.h"
 #include "storage/log/segment_preparation.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/snapshot_image.h"
@@ -68,6 +69,24 @@ Result<LogPlace> place_of(SimDisk& disk, GroupId group) {
 std::string log_path(GroupId group, const std::string& name) {
   return fmt::format("{}/{}/{}", storage::kGroupsDirectoryName, server::group_directory_name(group),
                      name);
+}
+
+// Nothing depends on them, so any of them may be damaged.
+void strike_finders(SimNode& node, Random& random) {
+  for (const SimDisk::FileInfo& file : node.disk().files()) {
+    if (!file.path.ends_with(storage::kFinderSuffix) || file.bytes == 0) continue;
+    if (random.chance(1, 2)) node.disk().flip(file.path, random.below(file.bytes), 1);
+  }
+}
+
+// Returns nothing unless the segment is packed.
+std::optional<std::vector<std::byte>> unpacked_bytes(storage::Directory& directory,
+                                                     const std::string& name) {
+  const auto file = storage::open_segment(directory, name);
+  if (!file || storage::as_packed(**file) == nullptr) return std::nullopt;
+  std::vector<std::byte> bytes((*file)->size().value_or(0));
+  if (!(*file)->read_at(0, bytes)) return std::nullopt;
+  return bytes;
 }
 
 }  // namespace
@@ -216,14 +235,16 @@ bool Damage::others_elect(const SimNode& node, GroupId group) const {
 
 std::string_view Damage::strike(SimNode& node, Random& random) {
   if (loses_images(node) && random.chance(1, 5)) return strike_beside(node, random);
+  strike_finders(node, random);
   for (int tries = 0; tries < kTries; ++tries) {
     const GroupId group(static_cast<std::uint32_t>(random.below(node.plan().data_groups + 1)));
     auto target = draw_target(node, group, random);
     if (!target) continue;
     const std::uint64_t kind = random.below(8);
-    const std::string_view done = kind < 2   ? strike_segment(node, *target, random)
-                                  : kind < 5 ? strike_bit(node, *target, random)
-                                             : strike_blocks(node, *target, random);
+    const std::string_view done = target->packed ? strike_packed(node, *target, random)
+                                  : kind < 2     ? strike_segment(node, *target, random)
+                                  : kind < 5     ? strike_bit(node, *target, random)
+                                                 : strike_blocks(node, *target, random);
     if (!done.empty()) return done;
   }
   return {};
@@ -343,7 +364,9 @@ std::optional<Damage::Target> Damage::draw_target(SimNode& node, GroupId group, 
   const std::string name = storage::segment_file_name(target.record.id);
   if (!place->directory->exists(name).value_or(false)) return std::nullopt;
   target.path = log_path(group, name);
-  target.bytes = node.disk().contents(target.path);
+  const auto unpacked = unpacked_bytes(*place->directory, name);
+  target.packed = unpacked.has_value();
+  target.bytes = unpacked.value_or(node.disk().contents(target.path));
   for (const Frame& frame : frames_of(target.bytes, target.record)) {
     (frame.sound ? target.frames : target.torn).push_back(frame);
   }
@@ -365,6 +388,22 @@ std::string_view Damage::strike_segment(SimNode& node, Target& target, Random& r
   if (!allowed(node, target)) return {};
   node.disk().erase(target.path);
   return "segment lost";
+}
+
+// A bit of the file costs a whole piece of the segment.
+std::string_view Damage::strike_packed(SimNode& node, Target& target, Random& random) const {
+  const std::uint64_t byte = random.below(node.disk().contents(target.path).size());
+  const auto copy = node.disk().clone();
+  copy->flip(target.path, byte, 1);
+  const auto place = place_of(*copy, target.group);
+  if (!place) return {};
+  target.begin = storage::kFramesStart;
+  target.end = target.record.frames_end;
+  const auto after =
+      unpacked_bytes(*place->directory, storage::segment_file_name(target.record.id));
+  if (after != target.bytes && !allowed(node, target)) return {};
+  node.disk().flip(target.path, byte, 1);
+  return "bit of a packed segment rotten";
 }
 
 std::string_view Damage::strike_bit(SimNode& node, Target& target, Random& random) const {

@@ -92,7 +92,9 @@ class Damage {
     GroupId group;
     std::string path;
     storage::SegmentRecord record;
+    // Of the segment. If that is packed, the file has others.
     std::vector<std::byte> bytes;
+    bool packed = false;
     std::vector<Frame> frames;
     // Frames of which only the header is sound. They prove what was flushed before them and contain
     // nothing.
@@ -130,6 +132,7 @@ class Damage {
   [[nodiscard]] bool others_hold(SimNode& node, GroupId group, const Struck& struck) const;
   std::string_view strike_beside(SimNode& node, Random& random) const;
   std::string_view strike_segment(SimNode& node, Target& target, Random& random) const;
+  std::string_view strike_packed(SimNode& node, Target& target, Random& random) const;
   std::string_view strike_bit(SimNode& node, Target& target, Random& random) const;
   std::string_view strike_blocks(SimNode& node, Target& target, Random& random) const;
   // True if the loss of `frame` can be distinguished from a torn write, and the end of the log is

@@ -17,9 +17,12 @@
 #include "jepsen/sim/world.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/wire/moment.h"
+#include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/options.h"
+#include "server/group/group_files.h"
 #include "server/repair/log_repairer.h"
+#include "server/search/sieve.h"
 #include "storage/format/compression.h"
 #include "storage/format/data_layout.h"
 #include "storage/log/frame_codec.h"
@@ -317,6 +320,13 @@ void draw_transfer_pace(std::uint64_t seed, NodePlan& node) {
   node.snapshot_bytes_per_second = (2 + pace.below(14)) << 20;
 }
 
+void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
+  Random idle(seed, "idle work");
+  if (idle.chance(3, 4)) segments.describe = server::describe_batch;
+  segments.fresh_finder_bytes = pick(idle, std::array<std::size_t, 3>{1, 4096, 32'768});
+  if (idle.chance(2, 3)) segments.before_packing = [] { return Result<void>(); };
+}
+
 }  // namespace
 
 RunPlan draw_plan(std::uint64_t seed) {
@@ -353,6 +363,7 @@ RunPlan draw_plan(std::uint64_t seed) {
   if (sessions.chance(1, 4)) plan.node.producer_sessions_max = 1 + sessions.below(3);
   plan.rare = draw_rare_rates(random, seed);
   draw_transfer_pace(seed, plan.node);
+  draw_idle_work(seed, plan.node.segments);
   draw_damage(seed, plan);
   draw_sick_disks(seed, plan.faults);
   draw_blackout(seed, plan.faults);

@@ -31,6 +31,7 @@ SimPools::SimPools(World& world, std::uint32_t node, Host host, const DiskPace& 
   others_[0] = {.pool = Pool::kRead, .width = kReaders, .jobs = {}};
   others_[1] = {.pool = Pool::kBackground, .jobs = {}};
   others_[2] = {.pool = Pool::kPrepare, .jobs = {}};
+  others_[3] = {.pool = Pool::kIdle, .jobs = {}};
 }
 
 bool SimPools::submit(Pool pool, std::uint32_t line, server::Work& work, server::WorkDone& done) {

@@ -205,6 +205,11 @@ struct CountBy {
   bool level = false;
   // The value of a field, named as in a query (docs/query.md). Empty: all values.
   std::string field;
+  std::string second_field = {};
+  // Also sum up the numbers in this field (Counts::numbers). Empty: only count.
+  std::string of = {};
+  // One of the intervals begins at this time.
+  TimeUs origin = 0;
 };
 
 // What the records of a group have in common. Only what CountBy asks for is set.
@@ -213,11 +218,24 @@ struct RecordGroup {
   // Records without a level, or without the field, have a group of their own.
   std::optional<Level> level;
   std::optional<std::string> value;
+  std::optional<std::string> second_value = {};
   friend auto operator<=>(const RecordGroup&, const RecordGroup&) = default;
+};
+
+// The numbers that the records of a group have in the field CountBy::of.
+struct Numbers {
+  std::uint64_t count = 0;
+  double sum = 0;
+  double least = 0;
+  double most = 0;
+  // How often each one occurs, rounded to three digits.
+  std::map<double, std::uint64_t> rounded;
 };
 
 struct Counts {
   std::map<RecordGroup, std::uint64_t> records;
+  // Only for groups in which a record has a number.
+  std::map<RecordGroup, Numbers> numbers;
   // Names of fields in records without CountBy::field. Only the first ones.
   std::set<std::string, std::less<>> other_fields;
 };
@@ -249,7 +267,7 @@ struct TailOptions {
   // but batches with one arrive whole, and old nodes skip none: `filter` is needed as well.
   std::string query = {};
   // Have the nodes count the records: next() returns Counts, in any order. Records that a node
-  // cannot count still come as records, so handle both (net/query/matching.h). Needs `query` if
+  // cannot count still come as records, so handle both (net/query/counting.h). Needs `query` if
   // there is a `filter`; not for tails that follow or start with kLast. cursor() is of no use then.
   std::optional<CountBy> count = {};
   // Return missing records as a Gap and continue. Otherwise the tail ends with an error.
@@ -289,8 +307,13 @@ struct NodeGroupStat {
   Index commit, applied, durable, first, last;
   // The last entry that has arrived of a snapshot. 0 if none is on its way.
   Index received;
+  // The size of the log, and of the entries that are still needed, as if nothing were packed.
   std::uint64_t log_bytes = 0, live_bytes = 0;
+  // What the log takes on the disk, and the finders' part of that.
+  std::uint64_t disk_bytes = 0, finder_bytes = 0;
   std::uint32_t segments = 0, shards = 0;
+  // Segments that still have to get a finder, or to be packed.
+  std::uint32_t waiting_segments = 0;
   // Node ids of the members that vote, and of those that only receive the log.
   std::vector<NodeId> voters, learners;
   std::string damage;

@@ -130,6 +130,9 @@ NodeStat stat_of(const wire::StatReply& reply) {
     row.received = Index(group.received());
     row.log_bytes = group.log_bytes();
     row.live_bytes = group.live_bytes();
+    row.disk_bytes = group.has_disk_bytes() ? group.disk_bytes() : group.log_bytes();
+    row.finder_bytes = group.finder_bytes();
+    row.waiting_segments = group.waiting_segments();
     row.segments = group.segments();
     row.shards = group.shards();
     for (const std::uint32_t voter : group.voters()) row.voters.emplace_back(voter);
@@ -154,6 +157,16 @@ Result<Counts> counts_of(Bytes message) {
       key.level = static_cast<Level>(level);
     }
     if (group.has_value()) key.value = group.value();
+    if (group.has_second_value()) key.second_value = group.second_value();
+    if (group.has_numbers()) {
+      const wire::Counts::Numbers& sent = group.numbers();
+      Numbers& numbers = counts.numbers[key];
+      numbers = {.sum = sent.sum(), .least = sent.least(), .most = sent.most(), .rounded = {}};
+      for (int i = 0; i < std::min(sent.rounded_size(), sent.times_size()); ++i) {
+        numbers.rounded[sent.rounded(i)] = sent.times(i);
+        numbers.count += sent.times(i);
+      }
+    }
     counts.records[std::move(key)] += group.records();
   }
   counts.other_fields.insert(decoded.other_fields().begin(), decoded.other_fields().end());

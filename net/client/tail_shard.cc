@@ -94,11 +94,16 @@ TailRequest TailShard::read(Moment now, std::uint32_t wait_ms) {
     body.set_level_mask(settings_.level_mask);
   }
   if (!settings_.query.empty()) body.set_query(settings_.query);
-  if (settings_.count) ask_to_count(*settings_.count, *body.mutable_count());
+  if (settings_.count) ask_to_count(*settings_.count, body);
   return request;
 }
 
-void TailShard::ask_to_count(const CountBy& by, wire::CountWish& wish) const {
+void TailShard::ask_to_count(const CountBy& by, wire::ReadRequest& request) const {
+  const bool more = !by.second_field.empty() || !by.of.empty() || by.origin != 0;
+  wire::CountWish& wish = more ? *request.mutable_count_more() : *request.mutable_count();
+  wish.set_second_field(by.second_field);
+  wish.set_of(by.of);
+  wish.set_origin_us(by.origin);
   wish.set_interval_us(by.interval);
   wish.set_level(by.level);
   wish.set_field(by.field);

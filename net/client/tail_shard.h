@@ -152,7 +152,7 @@ class TailShard {
   void meet_gap(Offset to, const Error& error);
   [[nodiscard]] Result<void> take_batches(const wire::ReadReply& reply, const Payload& payload);
   void check_end();
-  void ask_to_count(const CountBy& by, wire::CountWish& wish) const;
+  void ask_to_count(const CountBy& by, wire::ReadRequest& request) const;
   // True if the reply may omit batches, which is right only with a filter or if they are counted.
   [[nodiscard]] bool skips_allowed() const {
     return settings_.level_mask != 0xFFFFFFFFU || !settings_.query.empty() || settings_.count;

@@ -19,6 +19,7 @@
 #include <utility>
 #include <variant>
 
+#include "net/query/words.h"
 #include "raft/base/error.h"
 
 namespace lignum::query {
@@ -57,7 +58,8 @@ WrittenPair::WrittenPair(std::string_view name, std::string_view value, Extent e
     : name_(name),
       value_(value),
       extent_(extent),
-      ignores_case_(extent == Extent::kWords && !has_capital(name) && !has_capital(value)) {}
+      ignores_case_(extent == Extent::kWords && !has_capital(name) && !has_capital(value)),
+      needles_(needles_of(fmt::format("{} {}", value, name), Stars::kLiteral)) {}
 
 bool WrittenPair::is_in(std::string_view text) const {
   const auto next = [&](std::string_view rest) {
@@ -205,11 +207,15 @@ Result<Condition> Condition::compiled(const std::string& pattern, std::string hi
 }
 
 Result<Condition> Condition::equals(std::string_view text) {
-  if (text.find('*') != std::string_view::npos) {
-    return compiled("(?s)^" + with_stars(text, ".*") + "$", "");
-  }
   Condition condition;
-  condition.what_ = std::string(text);
+  if (text.contains('*')) {
+    TRY_ASSIGN(pattern, compiled("(?s)^" + with_stars(text, ".*") + "$", ""));
+    condition = std::move(pattern);
+  } else {
+    condition.what_ = std::string(text);
+  }
+  condition.needles_ = needles_of(text, Stars::kWild);
+  condition.piece_ = longest_piece(text);
   return condition;
 }
 
@@ -234,6 +240,8 @@ Result<Condition> Condition::words(std::string_view text, Stars stars) {
   TRY_ASSIGN(simpler, compiled(body, ""));
   condition.simpler_ = std::get<Pattern>(simpler.what_);
   condition.around_ = condition.simpler_;
+  condition.needles_ = needles_of(text, stars);
+  condition.piece_ = longest_piece(text);
   // Each character takes at least a byte, also in the other case.
   condition.bytes_min_ = static_cast<std::size_t>(std::ranges::count_if(
       text, [](char c) { return c != '*' && (static_cast<unsigned char>(c) & 0xC0U) != 0x80U; }));
@@ -252,6 +260,8 @@ Result<Condition> Condition::pattern(std::string_view pattern) {
 Condition Condition::contains(WrittenPair pair) {
   Condition condition;
   condition.highlight_ = pair.highlight();
+  condition.needles_ = pair.needles();
+  condition.piece_ = longest_piece(pair.value());
   condition.what_ = std::move(pair);
   return condition;
 }

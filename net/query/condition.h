@@ -13,6 +13,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/words.h"
 #include "raft/base/error.h"
 
 namespace re2 {
@@ -35,6 +36,9 @@ class WrittenPair {
   [[nodiscard]] bool is_in(std::string_view text) const;
   // An RE2 pattern for the pair, to highlight it.
   [[nodiscard]] std::string highlight() const;
+  [[nodiscard]] const std::string& value() const { return value_; }
+  // Words of every text that has the pair.
+  [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
 
  private:
   [[nodiscard]] bool begins_value(std::string_view text) const;
@@ -44,6 +48,7 @@ class WrittenPair {
   Extent extent_;
   // Both are in small letters then.
   bool ignores_case_;
+  std::vector<Word> needles_;
 };
 
 // ASCII letters, digits and '_'.
@@ -89,9 +94,8 @@ class Condition {
   [[nodiscard]] static Result<Condition> equals(std::string_view text);
   // Values that are no numbers are outside of every range.
   [[nodiscard]] static Condition within(NumberRange range);
-  // A part of the value that begins and ends where words do. If `stars` is true, a '*' stands for
-  // the rest of a word.
-  enum class Stars : bool { kLiteral, kWild };
+  // A part of the value that begins and ends where words do. A wild star stands for the rest of
+  // a word.
   [[nodiscard]] static Result<Condition> words(std::string_view text, Stars stars);
   // An RE2 pattern that matches somewhere. kInvalidArgument says what is wrong with it.
   [[nodiscard]] static Result<Condition> pattern(std::string_view pattern);
@@ -101,6 +105,10 @@ class Condition {
   [[nodiscard]] bool holds(std::string_view value) const;
   // False if the condition holds for no part of `text`. May be true without a reason.
   [[nodiscard]] bool may_hold_in(std::string_view text) const;
+  // Words of every value for which it holds. May be empty.
+  [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
+  // A part of every such value, in lower case. Empty if none is known.
+  [[nodiscard]] const std::string& piece() const { return piece_; }
   // True if every value is right.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
   // Null unless the condition is within().
@@ -122,6 +130,8 @@ class Condition {
   // Shorter values never match.
   std::size_t bytes_min_ = 0;
   std::string highlight_;
+  std::string piece_;
+  std::vector<Word> needles_;
 };
 
 // Returns the pattern so that it ignores case, unless it has a capital letter. \S and the like do

@@ -9,21 +9,19 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 #include <boost/system/error_code.hpp>
+#include <cstddef>
 #include <forward_list>
 #include <functional>
-#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <variant>
 
 #include "net/client/client.h"
 #include "net/client/record_fields.h"
 #include "net/query/condition.h"
 #include "net/records/text_line.h"
 #include "raft/base/payload.h"
-#include "raft/base/types.h"
 #include "storage/format/level.h"
 
 namespace lignum::query {
@@ -73,6 +71,34 @@ bool holds_below(const json::value& value, std::string_view path, const Judge& j
     const auto rest = path_below(path, {member.key().data(), member.key().size()});
     return rest.data() != nullptr && holds_below(member.value(), rest, judge);
   });
+}
+
+void visit_members(const json::object& members, std::string& path, const ValueVisitor& visit);
+
+// The counterpart of holds_below(): visits all that some path leads to.
+void visit_below(const json::value& value, std::string& path, const ValueVisitor& visit) {
+  if (const json::array* elements = value.if_array()) {
+    for (const json::value& element : *elements) visit_below(element, path, visit);
+  } else if (const json::string* text = value.if_string()) {
+    visit(path, {text->data(), text->size()});
+  } else {
+    visit(path, text_of(value));
+  }
+  if (const json::object* members = value.if_object()) {
+    path += '.';
+    visit_members(*members, path, visit);
+    path.pop_back();
+  }
+}
+
+// `path` is empty, or ends with a dot.
+void visit_members(const json::object& members, std::string& path, const ValueVisitor& visit) {
+  const std::size_t outer = path.size();
+  for (const json::key_value_pair& member : members) {
+    path.append(member.key().data(), member.key().size());
+    visit_below(member.value(), path, visit);
+    path.resize(outer);
+  }
 }
 
 // Evaluates one record. Parses each JSON text in it once, and only if a name asks for it.
@@ -125,6 +151,25 @@ class Evaluation {
            any_in_json(characters(record_.value), name, judge);
   }
 
+  // The counterpart of any_value(), for all names.
+  void each_value(const ValueVisitor& visit) {
+    const std::string_view message = characters(record_.value);
+    visit("msg", message);
+    if (record_.key) visit("key", characters(*record_.key));
+    std::string path;
+    for (const FieldView& field : record_.fields) {
+      visit(field.name, field.value);
+      if (!field.value.starts_with('[') && !field.value.starts_with('{')) continue;
+      const json::value& value = parsed(field.value);
+      path = field.name;
+      if (value.is_array()) visit_below(value, path, visit);
+      if (value.is_object()) visit_members(value.get_object(), path += '.', visit);
+    }
+    if (!message.starts_with('{') || !parsed(message).is_object()) return;
+    path.clear();
+    visit_members(parsed(message).get_object(), path, visit);
+  }
+
  private:
   // True if the judge says so for the message, or for the value of a field.
   template <class Holds>
@@ -172,25 +217,6 @@ class Evaluation {
 
 bool matches(const Node& node, const ReadRecord& record) { return Evaluation(record).holds(node); }
 
-bool may_match(const Node& node, Bytes records) {
-  const auto child_may = [&](const Node& child) { return may_match(child, records); };
-  switch (node.kind) {
-    case Node::Kind::kAll:
-      return std::ranges::all_of(node.children, child_may);
-    case Node::Kind::kAny:
-      return std::ranges::any_of(node.children, child_may);
-    case Node::Kind::kText:
-      return node.condition.may_hold_in(characters(records)) ||
-             characters(records).contains("\x1b[");
-    case Node::Kind::kNot:
-    case Node::Kind::kLevels:
-    case Node::Kind::kTime:
-    case Node::Kind::kField:
-      break;
-  }
-  return true;
-}
-
 std::optional<std::string> value_of(std::string_view name, const ReadRecord& record) {
   std::optional<std::string> first;
   Evaluation(record).any_value(name, [&](std::string_view value) {
@@ -200,42 +226,12 @@ std::optional<std::string> value_of(std::string_view name, const ReadRecord& rec
   return first;
 }
 
-TimeUs interval_start(TimeMs time, TimeUs interval) {
-  // Leaves room for one interval below.
-  constexpr TimeUs kMax = std::numeric_limits<TimeUs>::max() / 2;
-  const TimeUs length = std::clamp<TimeUs>(interval, 1, kMax);
-  const TimeUs moment = std::clamp<TimeMs>(time, -kMax / 1000, kMax / 1000) * 1000;
-  const TimeUs into = moment % length;
-  return moment - (into < 0 ? into + length : into);
+void each_value(const ReadRecord& record, const ValueVisitor& visit) {
+  Evaluation(record).each_value(visit);
 }
 
-RecordGroup group_of(const CountBy& by, const ReadRecord& record) {
-  RecordGroup group;
-  if (by.interval > 0) group.time = interval_start(record.event_time, by.interval);
-  if (by.level && record.level) {
-    // All numbers of one name together.
-    group.level = level_from_name(level_name(*record.level)).value_or(*record.level);
-  }
-  if (!by.field.empty()) group.value = value_of(by.field, record);
-  return group;
-}
-
-void note_other_fields(const ReadRecord& record, Counts& counts) {
-  for (const FieldView& other : record.fields) {
-    if (counts.other_fields.size() >= kOtherFieldsMax) break;
-    counts.other_fields.emplace(other.name);
-  }
-}
-
-Counts counts_in(const CountBy& by, const Tail::Item& item) {
-  if (const auto* const counts = std::get_if<Counts>(&item)) return *counts;
-  Counts counts;
-  const auto* const record = std::get_if<ReadRecord>(&item);
-  if (record == nullptr) return counts;
-  RecordGroup group = group_of(by, *record);
-  if (!by.field.empty() && !group.value) note_other_fields(*record, counts);
-  counts.records.emplace(std::move(group), 1);
-  return counts;
+bool is_listed(std::string_view name) {
+  return !name.empty() && !name.ends_with('.') && name != "msg" && name != "message";
 }
 
 }  // namespace lignum::query

@@ -1,16 +1,14 @@
 #pragma once
 
-// Applies a query to records: which ones match, and under which value each is counted.
+// Applies a query to records: which ones match, and which values a name stands for.
 
-#include <cstddef>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "net/client/client.h"
 #include "net/query/condition.h"
-#include "raft/base/payload.h"
-#include "raft/base/types.h"
 
 namespace lignum::query {
 
@@ -24,27 +22,16 @@ namespace lignum::query {
 // A text is looked for in the value of the record, and in the value of each field.
 [[nodiscard]] bool matches(const Node& node, const ReadRecord& record);
 
-// False if no record of a batch matches. `records` are the bytes of all of them, as they are
-// stored. Much faster than to look at each record, but sometimes true without a reason.
-[[nodiscard]] bool may_match(const Node& node, Bytes records);
-
 // Returns the first value that the name stands for.
 [[nodiscard]] std::optional<std::string> value_of(std::string_view name, const ReadRecord& record);
 
-// Limit for Counts::other_fields.
-inline constexpr std::size_t kOtherFieldsMax = 100;
-
-// Returns the start of the interval that the time is in. Times that do not fit become the nearest
-// one that does.
-[[nodiscard]] TimeUs interval_start(TimeMs time, TimeUs interval);
-
-[[nodiscard]] RecordGroup group_of(const CountBy& by, const ReadRecord& record);
-
-// For a record without the field that is counted by: adds names of the fields that it has.
-void note_other_fields(const ReadRecord& record, Counts& counts);
-
-// Returns what an item of a tail with TailOptions::count adds to the counts: nothing for a gap. A
-// record that the node did not count is counted here.
-[[nodiscard]] Counts counts_in(const CountBy& by, const Tail::Item& item);
+// Calls `visit` for every text of the record that a query can see, with the name that stands for
+// it. The message has the name "msg". The views are valid during the call.
+using ValueVisitor = std::function<void(std::string_view name, std::string_view value)>;
+void each_value(const ReadRecord& record, const ValueVisitor& visit);
+// True if each_value() gives this name exactly the values that it stands for in a query, and these
+// alone decide whether a record that has one matches. False for the message, for the empty name,
+// and for names that end with a dot.
+[[nodiscard]] bool is_listed(std::string_view name);
 
 }  // namespace lignum::query

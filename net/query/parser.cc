@@ -17,6 +17,7 @@
 #include "net/query/condition.h"
 #include "net/query/query.h"
 #include "net/query/scanner.h"
+#include "net/query/words.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 
@@ -408,7 +409,7 @@ class Parser {
                         "this matches every text; records with a field are found with "
                         "host:*, those without it with -host:*");
     }
-    const auto stars = text.bare ? Condition::Stars::kWild : Condition::Stars::kLiteral;
+    const auto stars = text.bare ? Stars::kWild : Stars::kLiteral;
     TRY_ASSIGN(condition, placed(text, Condition::words(text.characters, stars)));
     node.condition = std::move(condition);
     return node;

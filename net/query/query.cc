@@ -12,8 +12,8 @@
 #include "net/query/condition.h"
 #include "net/query/matching.h"
 #include "net/query/parser.h"
+#include "net/query/words.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 
 namespace lignum::query {
 
@@ -61,46 +61,14 @@ LevelBounds levels_of(const Node& node) {
   return {};
 }
 
-Share opposite(Share share) {
-  if (share == Share::kUnknown) return share;
-  return share == Share::kAll ? Share::kNone : Share::kAll;
-}
-
 Share share_of_times(const NumberRange& range, const BatchFacts& batch) {
   const Number earliest{.rounded = static_cast<double>(batch.earliest)};
   const Number latest{.rounded = static_cast<double>(batch.latest)};
   if (latest.rounded < range.low.rounded || earliest.rounded > range.high.rounded) {
     return Share::kNone;
   }
-  return range.contains(earliest) && range.contains(latest) ? Share::kAll : Share::kUnknown;
-}
-
-Share share_of_node(const Node& node, const BatchFacts& batch) {
-  switch (node.kind) {
-    case Node::Kind::kLevels:
-      if ((batch.levels & node.levels) == 0) return Share::kNone;
-      return (batch.levels & ~node.levels) == 0 ? Share::kAll : Share::kUnknown;
-    case Node::Kind::kTime:
-      return share_of_times(*node.condition.range(), batch);
-    case Node::Kind::kNot:
-      return opposite(share_of_node(node.children.front(), batch));
-    case Node::Kind::kAll:
-    case Node::Kind::kAny: {
-      // One child decides, or all of them agree.
-      const Share deciding = node.kind == Node::Kind::kAll ? Share::kNone : Share::kAll;
-      Share share = opposite(deciding);
-      for (const Node& child : node.children) {
-        const Share part = share_of_node(child, batch);
-        if (part == deciding) return deciding;
-        if (part == Share::kUnknown) share = part;
-      }
-      return share;
-    }
-    case Node::Kind::kText:
-    case Node::Kind::kField:
-      break;
-  }
-  return Share::kUnknown;
+  if (range.contains(earliest) && range.contains(latest)) return Share::kAll;
+  return batch.earliest == batch.latest ? Share::kNone : Share::kUnknown;
 }
 
 void collect_highlights(const Node& node, std::string& patterns) {
@@ -144,6 +112,41 @@ void collect_fields(const Node& node, bool excluded, std::vector<AskedField>& fi
 
 }  // namespace
 
+bool WordFacts::may_have_all(const std::vector<Word>& words) const {
+  return std::ranges::all_of(words, [this](Word word) { return may_have(word); });
+}
+
+Share share_of(const Node& node, const BatchFacts& batch) {
+  switch (node.kind) {
+    case Node::Kind::kLevels:
+      if ((batch.levels & node.levels) == 0) return Share::kNone;
+      return (batch.levels & ~node.levels) == 0 ? Share::kAll : Share::kUnknown;
+    case Node::Kind::kTime:
+      return share_of_times(*node.condition.range(), batch);
+    case Node::Kind::kNot:
+      return opposite(share_of(node.children.front(), batch));
+    case Node::Kind::kAll:
+    case Node::Kind::kAny: {
+      // One child decides, or all of them agree.
+      const Share deciding = node.kind == Node::Kind::kAll ? Share::kNone : Share::kAll;
+      Share share = opposite(deciding);
+      for (const Node& child : node.children) {
+        const Share part = share_of(child, batch);
+        if (part == deciding) return deciding;
+        if (part == Share::kUnknown) share = part;
+      }
+      return share;
+    }
+    case Node::Kind::kText:
+    case Node::Kind::kField:
+      break;
+  }
+  const bool may_match = batch.words == nullptr ||
+                         batch.words->may_have_all(node.condition.needles()) ||
+                         (node.written && batch.words->may_have_all(node.written->needles()));
+  return may_match ? Share::kUnknown : Share::kNone;
+}
+
 Query::Query(Node root, std::string_view text)
     : parsed_(std::make_shared<const Parsed>(std::move(root), std::string(text))) {
   const LevelBounds bounds = levels_of(parsed_->root);
@@ -160,9 +163,9 @@ bool Query::matches(const ReadRecord& record) const {
   return query::matches(parsed_->root, record);
 }
 
-bool Query::may_match(Bytes records) const { return query::may_match(parsed_->root, records); }
-
-Share Query::share_of(const BatchFacts& batch) const { return share_of_node(parsed_->root, batch); }
+Share Query::share_of(const BatchFacts& batch) const {
+  return query::share_of(parsed_->root, batch);
+}
 
 void Query::apply_to(TailOptions& options) const {
   options.level_mask = levels_;

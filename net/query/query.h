@@ -16,11 +16,19 @@
 
 #include "net/client/client.h"
 #include "net/query/condition.h"
+#include "net/query/words.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/types.h"
 
 namespace lignum::query {
+
+// Knows words (words.h) that no record of a batch has.
+class WordFacts {
+ public:
+  virtual ~WordFacts() = default;
+  [[nodiscard]] virtual bool may_have(Word word) const = 0;
+  [[nodiscard]] bool may_have_all(const std::vector<Word>& words) const;
+};
 
 // What is known of all records of a batch.
 struct BatchFacts {
@@ -29,9 +37,18 @@ struct BatchFacts {
   TimeMs latest = 0;
   // level_bit() of each level that occurs.
   std::uint32_t levels = 0;
+  // Null if nothing is known of its words.
+  const WordFacts* words = nullptr;
 };
 // The records of a batch that match.
 enum class Share : std::uint8_t { kNone, kUnknown, kAll };
+// The records that do not.
+[[nodiscard]] inline Share opposite(Share share) {
+  if (share == Share::kUnknown) return share;
+  return share == Share::kAll ? Share::kNone : Share::kAll;
+}
+// Says what is certain of a part of a query without looking at the records.
+[[nodiscard]] Share share_of(const Node& node, const BatchFacts& batch);
 
 // A field that a query names, with what it is compared with.
 struct AskedField {
@@ -57,6 +74,8 @@ class Query {
   [[nodiscard]] static Result<Query> parse(std::string_view text);
 
   [[nodiscard]] bool matches(const ReadRecord& record) const;
+  // The tree. It lives as long as a copy of the query does.
+  [[nodiscard]] const Node& root() const { return parsed_->root; }
 
   // Has a tail return only records that match, and the nodes leave out others. Sets its level_mask,
   // filter and query.
@@ -68,8 +87,6 @@ class Query {
   [[nodiscard]] bool asks_only_levels() const { return only_levels_; }
   // Says what is certain without looking at the records.
   [[nodiscard]] Share share_of(const BatchFacts& batch) const;
-  // False if no record of a batch matches. `records` are the bytes of all of them, uncompressed.
-  [[nodiscard]] bool may_match(Bytes records) const;
   // The fields by name, without those that no record needs to have: -user:*. A text that is a time
   // counts as the field _time.
   [[nodiscard]] std::vector<AskedField> asked_fields() const;

@@ -250,7 +250,7 @@ class Restore {
                                         .node = self_.node,
                                         .incarnation = self_.incarnation,
                                         // Older builds do not understand the state.
-                                        .format_version = storage::kDataFormatVersionNewest,
+                                        .format_version = storage::kDataFormatVersionCommands,
                                         .members = {}}));
     TRY(root_.remove(marker_name()));
     return root_.sync();

@@ -31,6 +31,7 @@ enum class Pool : std::uint8_t {
   kRead,        // reads from disk; never wait for a flush
   kBackground,  // checkpoints, images, cleaning: one thread, in the order of submission
   kPrepare,     // fills later segments with zeros; one thread, in order. Appends may wait for it
+  kIdle,        // finders and packing; one thread, in order, which runs only while a core is free
 };
 
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };

@@ -93,6 +93,7 @@ DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
             return propose_command(std::move(command), EntryUse::kGivesSpaceBack).has_value();
           },
           retention_news_),
+      idle_work_(replica_, ports),
       members_(replica_, hooks_.catalogue),
       spread_(replica_, [wanted = hooks_.catalogue.wanted] { return wanted().voters; }) {}
 
@@ -104,6 +105,7 @@ void DataGroup::start(Task settled) {
 void DataGroup::stop(Task done) {
   refuse_queue({.error = Error(Errc::kShuttingDown, "the node is shutting down")});
   reader_.stop();
+  idle_work_.stop();
   retention_news_.tell();
   Group::stop(std::move(done));
 }
@@ -413,6 +415,7 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   // It wants to be called every second, as the next one does.
   std::int64_t next = retainer_.on_timer(now);
   spread_.on_tick(now);
+  idle_work_.on_tick(now);
   if (const auto keeper_wants = members_.on_timer(now)) next = std::min(next, *keeper_wants);
   if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
   if (!queue_.empty()) next = std::min(next, now.monotonic_us + kRoomPollUs);

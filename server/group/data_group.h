@@ -17,6 +17,7 @@
 #include "server/base/ports.h"
 #include "server/base/waiters.h"
 #include "server/group/group.h"
+#include "server/group/idle_work.h"
 #include "server/group/member_keeper.h"
 #include "server/group/open_work.h"
 #include "server/group/requests.h"
@@ -149,6 +150,7 @@ class DataGroup final : public Group {
   ShardReader reader_;
   RetentionNews retention_news_;
   Retainer retainer_;
+  IdleWork idle_work_;
   MemberKeeper members_;
   LeaderSpread spread_;
   std::deque<Queued> queue_;

@@ -27,6 +27,7 @@
 #include "storage/log/log.h"
 #include "storage/log/log_repair.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment_preparation.h"
 #include "storage/log/segmented_log.h"
 #include "storage/node/image_transfer.h"
 #include "storage/node/snapshot_image.h"
@@ -59,20 +60,25 @@ MakeLog make_segmented_log(const SegmentStoreOptions& options) {
 OpenLog open_segmented_log(const SegmentStoreOptions& options) {
   return
       [options](storage::Directory& directory, const OpenLogRequest& request) -> Result<OpenedLog> {
-        TRY_ASSIGN(opened, storage::SegmentedLog::open(
-                               directory,
-                               {.group = request.group,
-                                .incarnation = request.incarnation,
-                                .node = request.node,
-                                .background =
-                                    [&ports = request.ports](Work work, WorkDone done) {
-                                      ports.run(Pool::kPrepare, std::move(work), std::move(done));
-                                    },
-                                .segment_bytes_min = options.segment_bytes_min,
-                                .segment_bytes_max = options.segment_bytes_max,
-                                .tail_cache_bytes = options.tail_cache_bytes,
-                                .early_flush_bytes = options.early_flush_bytes},
-                               request.evidence));
+        storage::SegmentedLogOptions all{.group = request.group,
+                                         .incarnation = request.incarnation,
+                                         .node = request.node,
+                                         .background =
+                                             [&ports = request.ports](Work work, WorkDone done) {
+                                               ports.run(Pool::kPrepare, std::move(work),
+                                                         std::move(done));
+                                             },
+                                         .segment_bytes_min = options.segment_bytes_min,
+                                         .segment_bytes_max = options.segment_bytes_max,
+                                         .tail_cache_bytes = options.tail_cache_bytes,
+                                         .early_flush_bytes = options.early_flush_bytes,
+                                         .fresh_finder_bytes = options.fresh_finder_bytes,
+                                         .finder_memory_bytes = options.finder_memory_bytes};
+        if (request.group != kMetaGroup) {
+          all.describe = options.describe;
+          all.before_packing = options.before_packing;
+        }
+        TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));
         OpenedLog result{.log = std::move(opened.log), .remarks = std::move(opened.report.remarks)};
         if (opened.report.torn) result.remarks.push_back(describe(*opened.report.torn));
         return result;

@@ -3,6 +3,7 @@
 // The files of one group on a node: its log, its images and its hard state.
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,6 +20,7 @@
 #include "server/meta/meta_state.h"
 #include "server/shard/shard_state.h"
 #include "server/snapshot/checkpoints.h"
+#include "storage/finder/finder_writer.h"
 #include "storage/format/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_repair.h"
@@ -36,6 +38,11 @@ struct SegmentStoreOptions {
   std::size_t segment_bytes_max = storage::kSegmentBytesMax;
   std::size_t early_flush_bytes = storage::kEarlyFlushBytes;
   std::size_t tail_cache_bytes = storage::kTailCacheBytes;
+  // As in storage::SegmentedLogOptions. The log of group 0 gets no finders and is not packed.
+  storage::DescribeBatch describe{};
+  std::size_t fresh_finder_bytes = storage::kFreshFinderBytes;
+  std::size_t finder_memory_bytes = storage::FinderWriter::kMemoryBytes;
+  std::function<Result<void>()> before_packing{};
 };
 
 [[nodiscard]] MakeLog make_segmented_log(const SegmentStoreOptions& options);

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -17,6 +18,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/record_batch.h"
+#include "storage/log/log.h"
 
 namespace lignum::server {
 
@@ -77,14 +79,6 @@ struct AppendOutcome {
   bool duplicate = false;
 };
 
-// What a filter says about a batch, and how many bytes it had to look at for that.
-struct BatchVerdict {
-  bool wanted = true;
-  std::size_t bytes = 0;
-};
-// Called on a thread of a pool. May be copied, and the copies used by several threads.
-using BatchFilter = std::function<BatchVerdict(const Entry& batch)>;
-
 struct ReadRequest {
   ShardKey shard;
   Offset from;
@@ -94,8 +88,8 @@ struct ReadRequest {
   // Waits at the watermark until this time. Does not wait if it is in the past.
   std::int64_t deadline_monotonic_us = 0;
   std::uint32_t level_mask = kLevelMaskAll;
-  // Leaves out the batches that it does not want. May be empty.
-  BatchFilter filter = {};
+  // Leaves out the batches that it does not want. May be null.
+  std::shared_ptr<storage::BatchJudge> judge = {};
   // Also replies once the group's closed time has reached this.
   std::optional<TimeUs> close;
   // The reply contains everything that was appended before the request, on any node. kTimeout if no

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -21,6 +22,7 @@
 #include "server/replica/replica.h"
 #include "server/shard/shard_state.h"
 #include "storage/log/log.h"
+#include "storage/log/log_search.h"
 
 namespace lignum::server {
 
@@ -28,6 +30,8 @@ namespace {
 
 constexpr std::int64_t kMarkSpacingUs = 1'000'000 / ShardReader::kMarksPerSecond;
 constexpr std::size_t kMarkBytes = 0;
+// What a search returns is never cut: its judge may have counted the batches between.
+static_assert(storage::kSearchBatchesMax <= ShardReader::kReadBatchesMax);
 
 // Where all levels were asked for, nothing may be left out: an index that lost a batch would be
 // passed over in silence otherwise. The first offsets from `from` on that the answer jumps over.
@@ -191,24 +195,34 @@ void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply) {
 
 void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                         Reply<ReadOutcome> reply) {
-  std::shared_ptr<storage::ReadPlan> plan = replica_.log().read_shard(
-      request.shard,
-      {.from = request.from,
-       .below = bounds.next,
-       .bytes_max = buggify(Buggify::kServerShortRead)
-                        ? 1
-                        : std::clamp<std::size_t>(request.bytes_max, 1, kReadBytesMax),
-       .level_mask = request.level_mask});
-  // A filter has to decompress the records: not on the lane.
-  if (plan->in_memory() && !request.filter) {
-    finish(request, bounds, run(*plan, request, bounds.next), std::move(reply));
-    return;
+  const storage::ShardReadOptions options{
+      .from = request.from,
+      .below = bounds.next,
+      .bytes_max = buggify(Buggify::kServerShortRead)
+                       ? 1
+                       : std::clamp<std::size_t>(request.bytes_max, 1, kReadBytesMax),
+      .level_mask = request.level_mask};
+  std::move_only_function<Fetched()> work;
+  if (request.judge) {
+    // Never on the lane: a judge has to decompress the records.
+    work = [search = replica_.log().search_shard(request.shard, options, request.judge)]() mutable {
+      storage::SearchResult found = search();
+      return Fetched{.entries = std::move(found.wanted), .last = found.last};
+    };
+  } else {
+    std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
+    if (plan->in_memory()) {
+      return finish(request, bounds, run(*plan, request, bounds.next), std::move(reply));
+    }
+    work = [plan = std::move(plan), request, below = bounds.next] {
+      return run(*plan, request, below);
+    };
   }
   auto fetched = std::make_shared<Fetched>();
   ports_.run(
       Pool::kRead,
-      [plan = std::move(plan), fetched, request, below = bounds.next]() -> Result<void> {
-        *fetched = run(*plan, request, below);
+      [work = std::move(work), fetched]() mutable -> Result<void> {
+        *fetched = work();
         return {};
       },
       [this, alive = lifetime_.flag(), request, bounds, fetched,
@@ -217,6 +231,12 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
           reply(refuse(outcome.error()));
         } else if (!*alive) {
           reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
+        } else if (request.judge && !fetched->last) {
+          // Something is missing or cannot be read. A plain read finds out what.
+          ReadRequest plain = request;
+          plain.judge = nullptr;
+          if (stopping_) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
+          read(plain, std::move(reply));
         } else {
           finish(request, bounds, std::move(*fetched), std::move(reply));
         }
@@ -230,21 +250,7 @@ ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest
   const bool read_all = !fetched.trouble;
   check_for_holes(request, below, fetched);
   fetched.has_hole = read_all && fetched.trouble;
-  if (request.filter && fetched.entries) apply_filter(request.filter, fetched);
   return fetched;
-}
-
-void ShardReader::apply_filter(const BatchFilter& filter, Fetched& fetched) {
-  std::vector<Entry> wanted;
-  std::size_t bytes = 0;
-  for (Entry& entry : *fetched.entries) {
-    if (bytes >= kFilterBytesMax) break;
-    const BatchVerdict verdict = filter(entry);
-    bytes += verdict.bytes;
-    fetched.judged = entry.header;
-    if (verdict.wanted) wanted.push_back(std::move(entry));
-  }
-  fetched.entries = std::move(wanted);
 }
 
 void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched) {
@@ -295,16 +301,17 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
                                          : replica_.closed_time()};
   if (outcome.batches.size() > kReadBatchesMax) {
     outcome.batches.erase(outcome.batches.begin() + kReadBatchesMax, outcome.batches.end());
-    fetched.judged.reset();
   }
   const bool jumps = mutant(Mutant::kFilteredReadEndsTooFar) &&
-                     (request.level_mask != kLevelMaskAll || request.filter);
-  // Without a filter, everything up to the last batch was read.
-  std::optional<EntryHeader> last = fetched.judged;
-  if (!last && !outcome.batches.empty()) last = outcome.batches.back().header;
-  if (last && !jumps) {
-    outcome.next = last->base_offset + last->record_count;
-    outcome.next_after = last->append_time;
+                     (request.level_mask != kLevelMaskAll || request.judge);
+  // A plain read has dealt with everything up to its last batch.
+  if (!fetched.last && !outcome.batches.empty()) {
+    const EntryHeader& last = outcome.batches.back().header;
+    fetched.last = {.end = last.base_offset + last.record_count, .append_time = last.append_time};
+  }
+  if (fetched.last && !jumps) {
+    outcome.next = fetched.last->end;
+    outcome.next_after = fetched.last->append_time;
   }
   reply(std::move(outcome));
 }

@@ -40,8 +40,6 @@ class ShardReader {
   // Limit for the batches in one reply. Each takes 30 to 50 bytes of the message's header, which is
   // limited (net::MessageLimits::header_bytes_max).
   static constexpr std::size_t kReadBatchesMax = 4096;
-  // A filtered read ends after it has looked at so many bytes, even if it has found nothing.
-  static constexpr std::size_t kFilterBytesMax = std::size_t{32} << 20;
   static constexpr std::int64_t kMarksPerSecond = 20;
   // So many marks may follow one another without a pause.
   static constexpr std::int64_t kMarksAtOnce = 10;
@@ -91,19 +89,18 @@ class ShardReader {
   [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
   void park(const ReadRequest& request, Reply<ReadOutcome> reply);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
-  // The result of a read plan.
+  // The result of a read or a search.
   struct Fetched {
     Result<std::vector<Entry>> entries;
     std::optional<storage::ReadTrouble> trouble;
     // `trouble` is an entry that is missing in the log.
     bool has_hole = false;
-    // Only with a filter: the last entry that it has judged.
-    std::optional<EntryHeader> judged;
+    // Only of a search: the last batch that it has dealt with.
+    std::optional<storage::SearchResult::Last> last;
   };
-  // Runs the plan, looks for missing entries, and applies the filter. May be called on any thread.
+  // Runs the plan, and looks for missing entries. May be called on any thread.
   [[nodiscard]] static Fetched run(storage::ReadPlan& plan, const ReadRequest& request,
                                    Offset below);
-  static void apply_filter(const BatchFilter& filter, Fetched& fetched);
   // `planned` are the bounds with which the read was planned.
   void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
               Reply<ReadOutcome> reply);

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/query/matching.h"
+#include "net/query/counting.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
@@ -46,8 +46,6 @@ constexpr std::chrono::milliseconds kWait{250};
 constexpr std::chrono::seconds kCountMax{5};
 constexpr std::size_t kValuesMax = 10'000;
 constexpr std::size_t kRowsMax = 1'000;
-// No record has such a field, so all fields are others (Counts::other_fields).
-constexpr std::string_view kNoField = "__name__";
 
 Result<Counts> count(const Backend& backend, Exchange& exchange, const LokiQuery& query,
                      const LokiRange& range, const CountBy& by) {

@@ -40,6 +40,9 @@ struct LokiRange {
 // Names of the existing streams that a query selects.
 [[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query);
 
+// No record has such a field. So to count by it lists all fields (Counts::other_fields).
+inline constexpr std::string_view kNoField = "__name__";
+
 struct LokiReading {
   // The newest first.
   bool backward = false;

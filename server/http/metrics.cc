@@ -169,8 +169,13 @@ void add_groups(Families& out, const wire::StatReply& stat) {
   add_for_groups(out, stat, [](const Group& group) {
     return group.commit() - std::min(group.commit(), group.applied());
   });
-  out.begin(MetricType::Gauge, "group_log_bytes", "Size of the log on disk");
+  out.begin(MetricType::Gauge, "group_log_bytes", "Size of the log before packing");
   add_for_groups(out, stat, [](const Group& group) { return group.log_bytes(); });
+  out.begin(MetricType::Gauge, "group_disk_bytes", "Size of the log and its finders on disk");
+  add_for_groups(out, stat, [](const Group& group) { return group.disk_bytes(); });
+  out.begin(MetricType::Gauge, "group_waiting_segments",
+            "Segments that still have to get a finder or to be packed");
+  add_for_groups(out, stat, [](const Group& group) { return group.waiting_segments(); });
   out.begin(MetricType::Counter, "group_deleted_entries_total",
             "Entries that retention and trims have deleted");
   add_for_groups(out, stat, [](const Group& group) {

@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
@@ -12,7 +11,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -24,10 +22,8 @@
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
 #include "net/intake/record_json.h"
-#include "net/query/matching.h"
 #include "net/query/query.h"
 #include "net/reading/pattern_tail.h"
-#include "net/reading/record_tally.h"
 #include "net/reading/reverse_tail.h"
 #include "net/reading/search_hint.h"
 #include "net/reading/stream_choice.h"
@@ -38,7 +34,6 @@
 #include "server/http/exchange.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
-#include "storage/format/level.h"
 
 namespace lignum::server::http {
 
@@ -290,116 +285,6 @@ void RecordSender::fail_with(const Error& error) {
   }
   tell("error", std::string_view(body).substr(0, body.size() - 1));
   exchange_.end();
-}
-
-namespace {
-
-// Records of each level over time, for a chart.
-class LevelChart {
- public:
-  static constexpr std::size_t kRowsMax = 10'000;
-
-  // `step` is positive.
-  explicit LevelChart(TimeUs step) : step_(step) {}
-
-  // How records must be counted.
-  [[nodiscard]] CountBy by() const { return {.interval = step_, .level = true}; }
-  // Returns false if there are too many rows; not all records are counted then.
-  [[nodiscard]] bool add(const Counts& counts);
-  [[nodiscard]] boost::json::object json(bool complete) const;
-
- private:
-  const TimeUs step_;
-  // By the start of each step, and the name of the level.
-  std::map<TimeUs, std::map<std::string_view, std::uint64_t>> rows_;
-};
-
-namespace json = boost::json;
-
-bool LevelChart::add(const Counts& counts) {
-  for (const auto& [group, records] : counts.records) {
-    if (rows_.size() >= kRowsMax && !rows_.contains(group.time)) return false;
-    rows_[group.time][group.level ? level_name(*group.level) : std::string_view("none")] += records;
-  }
-  return true;
-}
-
-json::object LevelChart::json(bool complete) const {
-  json::array rows;
-  for (const auto& [start, levels] : rows_) {
-    json::object counts;
-    for (const auto& [name, records] : levels) {
-      counts[json::string_view(name.data(), name.size())] = records;
-    }
-    json::object row;
-    row["time"] = rfc3339(start, Zone::kUtc);
-    row["levels"] = std::move(counts);
-    rows.push_back(std::move(row));
-  }
-  json::object out;
-  out["step_ms"] = step_ / 1000;
-  out["complete"] = complete;
-  out["rows"] = std::move(rows);
-  return out;
-}
-
-using Clock = std::chrono::steady_clock;
-
-constexpr std::chrono::milliseconds kWait{250};
-// A chart that comes late is of no use: it shows what was counted until then.
-constexpr std::chrono::seconds kChartMax{5};
-
-// Passes all counts to `take`, until that returns false. Returns false if it did not see all.
-template <class Take>
-Result<bool> visit(Exchange& exchange, Tail& tail, const CountBy& by, Take take) {
-  while (exchange.is_open()) {
-    TRY_ASSIGN(item, tail.next(kWait));
-    if (std::holds_alternative<Tail::End>(item)) return true;
-    if (!take(query::counts_in(by, item))) return false;
-  }
-  return false;
-}
-
-Result<std::optional<TimeUs>> step_of(const Request& request) {
-  const auto text = request.parameter("step");
-  if (!text) return std::nullopt;
-  const auto step = parse_duration(*text);
-  if (step && *step >= std::chrono::milliseconds(1)) return step->count();
-  return fail(Errc::kInvalidArgument,
-              fmt::format("step: '{}' must be a duration such as 10s or 1m", *text));
-}
-
-}  // namespace
-
-Replied count_records(const Backend& backend, Exchange& exchange) {
-  const Request& request = exchange.request();
-  TRY(request.check_parameters({"query", "since", "until", "by", "step", "shard"}));
-  const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
-  TRY_ASSIGN(wish, record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent));
-  TRY_ASSIGN(step, step_of(request));
-  CountBy by;
-  if (step) by = LevelChart(*step).by();
-  if (const auto text = request.parameter("by")) {
-    if (step) return fail(Errc::kInvalidArgument, "use by or step, not both");
-    TRY_ASSIGN(parsed, RecordTally::parse_by(*text));
-    by = std::move(parsed);
-  }
-  wish.options.count = by;
-  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish)));
-  if (step) {
-    LevelChart chart(*step);
-    const auto until = Clock::now() + kChartMax;
-    TRY_ASSIGN(complete, visit(exchange, *tail, by, [&](const Counts& counts) {
-                 return chart.add(counts) && Clock::now() < until;
-               }));
-    return Reply{.body = boost::json::serialize(chart.json(complete)) + "\n"};
-  }
-  RecordTally tally(by);
-  TRY(visit(exchange, *tail, by, [&](const Counts& counts) {
-    tally.add(counts);
-    return true;
-  }));
-  return Reply{.type = "application/x-ndjson", .body = tally.json()};
 }
 
 Replied give_search_hint(const Backend& backend, Exchange& exchange) {

@@ -86,6 +86,8 @@ bool LanePorts::submit(Pool pool, WorkPool::Item& item) {
       return pools_.background->submit(item);
     case Pool::kPrepare:
       return pools_.prepare->submit(item);
+    case Pool::kIdle:
+      return pools_.idle->submit(item);
   }
   return false;
 }

@@ -23,6 +23,7 @@ struct Pools {
   WorkPool* read = nullptr;
   WorkPool* background = nullptr;
   WorkPool* prepare = nullptr;
+  WorkPool* idle = nullptr;
   // Gets the durations of all flushes.
   Histogram* flush_times = nullptr;
 };

@@ -1,5 +1,8 @@
 #include "server/process/work_pool.h"
 
+#include <pthread.h>
+#include <sched.h>
+
 #include <cstddef>
 #include <memory>
 #include <thread>
@@ -14,6 +17,9 @@ WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_ma
   try {
     for (std::size_t i = 0; i < options.threads; ++i) {
       threads_.emplace_back([this] { run_thread(); });
+      const sched_param none{};
+      // Where that is forbidden the work is done all the same.
+      if (options.idle) ::pthread_setschedparam(threads_.back().native_handle(), SCHED_IDLE, &none);
     }
   } catch (...) {
     // A thread that is destroyed while it runs ends the process.

@@ -16,6 +16,8 @@ struct WorkPoolOptions {
   std::size_t threads = 1;
   // Limit for the waiting pieces. Further ones are refused.
   std::size_t queue_max = 4096;
+  // The threads get only the processor time that nobody else wants (SCHED_IDLE).
+  bool idle = false;
 };
 
 // A pool of threads that run pieces of work in the order of submission.

@@ -94,6 +94,9 @@ void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
   group.set_received(status.received.value());
   group.set_log_bytes(status.usage.bytes);
   group.set_live_bytes(status.usage.live_bytes);
+  group.set_disk_bytes(status.usage.disk_bytes);
+  group.set_finder_bytes(status.usage.finder_bytes);
+  group.set_waiting_segments(static_cast<std::uint32_t>(status.usage.waiting_segments));
   group.set_segments(static_cast<std::uint32_t>(status.usage.segments));
   for (const ReplicaId& voter : status.members.voters) group.add_voters(voter.node.value());
   for (const ReplicaId& learner : status.members.learners) {

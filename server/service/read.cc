@@ -1,23 +1,17 @@
 
 #include <algorithm>
-#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
-#include <string_view>
 #include <utility>
-#include <vector>
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/counts.pb.h"
-#include "net/query/matching.h"
 #include "net/query/query.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/payload.h"
@@ -29,184 +23,57 @@
 #include "server/group/meta_group.h"  // IWYU pragma: keep
 #include "server/group/requests.h"
 #include "server/router.h"
+#include "server/search/judges.h"
 #include "server/service/call.h"
 #include "server/service/node.h"
-#include "server/service/record_view.h"
 #include "server/service/services.h"
-#include "storage/format/level.h"
-#include "storage/format/record_batch_reader.h"
+#include "storage/log/log.h"
 
 namespace lignum::server {
 
 namespace {
 
-BatchVerdict judge(const query::Query& query, const Entry& batch) {
-  const query::Share share = query.share_of({.earliest = batch.header.event_time_min,
-                                             .latest = batch.header.event_time_max,
-                                             .levels = batch.header.level_mask});
-  if (share != query::Share::kUnknown) return {.wanted = share == query::Share::kAll};
-  BatchVerdict verdict{.wanted = true, .bytes = batch.payload.size()};
-  auto reader = BatchReader::open(batch.payload.bytes());
-  // The client reports what is wrong with it.
-  if (!reader) return verdict;
-  if (!query.may_match(reader->remaining())) return {.wanted = false, .bytes = verdict.bytes};
-  std::vector<FieldView> fields;
-  while (true) {
-    const auto next = reader->next();
-    if (!next) return verdict;
-    if (*next == nullptr) break;
-    const ReadRecord record = view_of(**next, fields);
-    verdict.bytes += record.value.size();
-    if (query.matches(record)) return verdict;
+// Returns null if the read does not ask for counts.
+std::shared_ptr<RecordCounter> counter_for(const wire::ReadRequest& request, query::Query query) {
+  if (!request.has_count() && !request.has_count_more()) return nullptr;
+  const wire::CountWish& asked = request.has_count_more() ? request.count_more() : request.count();
+  RecordCounter::Wish wish{.by = {.interval = asked.interval_us(),
+                                  .level = asked.level(),
+                                  .field = asked.field(),
+                                  .second_field = asked.second_field(),
+                                  .of = asked.of(),
+                                  .origin = asked.origin_us()},
+                           .from = Offset(request.from_offset())};
+  if (request.level_mask() != 0) wish.level_mask = request.level_mask();
+  if (asked.has_below_offset()) wish.below = Offset(asked.below_offset());
+  if (asked.has_since_us()) wish.since = asked.since_us();
+  if (asked.has_until_us()) wish.until = asked.until_us();
+  return std::make_shared<RecordCounter>(std::move(query), std::move(wish));
+}
+
+void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
+  out.set_sum(numbers.sum);
+  out.set_least(numbers.least);
+  out.set_most(numbers.most);
+  for (const auto& [number, times] : numbers.rounded) {
+    out.add_rounded(number);
+    out.add_times(times);
   }
-  verdict.wanted = false;
-  return verdict;
 }
 
-// Returns a filter that keeps the batches with a record that matches the query (docs/query.md).
-// Returns nothing to apply if this version does not understand the query: the client filters, too.
-BatchFilter filter_for(std::string_view query) {
-  if (query.empty()) return {};
-  auto parsed = query::Query::parse(query);
-  if (!parsed) return {};
-  return [wanted = std::move(*parsed)](const Entry& batch) { return judge(wanted, batch); };
-}
-
-// Counts the records that match a read instead of returning them (wire::CountWish).
-//
-// Serves a single read. Used by one thread at a time.
-class RecordCounter {
- public:
-  // Returns null if the read does not ask for counts, or if this version does not understand its
-  // query: the client then gets batches, and counts itself.
-  [[nodiscard]] static std::unique_ptr<RecordCounter> make(const wire::ReadRequest& request);
-
-  // See BatchFilter. Wants only the batches that the client has to count: those that cannot be
-  // decoded, so that it can report what is wrong, and those with too many long values.
-  [[nodiscard]] BatchVerdict count(const Entry& batch);
-  // The message wire::Counts. Empty if nothing was counted.
-  [[nodiscard]] Payload message() const;
-
- private:
-  RecordCounter(const wire::ReadRequest& request, query::Query query);
-
-  void add(RecordGroup group, std::uint64_t records);
-  // Counts a batch by its header alone, if all its records match and are in one group.
-  [[nodiscard]] bool count_whole(const EntryHeader& batch);
-
-  const query::Query query_;
-  const std::uint32_t level_mask_;
-  CountBy by_;
-  // The records to count: offsets and append times.
-  const Offset from_;
-  Offset below_{std::numeric_limits<std::uint64_t>::max()};
-  TimeUs since_ = std::numeric_limits<TimeUs>::min();
-  TimeUs until_ = std::numeric_limits<TimeUs>::max();
-  Counts counts_;
-  std::size_t message_bytes_ = 0;
-  // The groups of a batch's records.
-  std::vector<RecordGroup> found_;
-};
-
-// Beside it the largest batch fits into a message, too.
-constexpr std::size_t kMessageBytesMax = std::size_t{6} << 20;
-
-// No group takes more bytes in the message.
-std::size_t encoded_bytes(const RecordGroup& group) {
-  constexpr std::size_t kNumbers = 40;
-  return kNumbers + (group.value ? group.value->size() : 0);
-}
-
-std::unique_ptr<RecordCounter> RecordCounter::make(const wire::ReadRequest& request) {
-  if (!request.has_count()) return nullptr;
-  auto query = query::Query::parse(request.query());
-  if (!query) return nullptr;
-  return std::unique_ptr<RecordCounter>(new RecordCounter(request, std::move(*query)));
-}
-
-RecordCounter::RecordCounter(const wire::ReadRequest& request, query::Query query)
-    : query_(std::move(query)),
-      level_mask_(request.level_mask() == 0 ? kLevelMaskAll : request.level_mask()),
-      by_{.interval = request.count().interval_us(),
-          .level = request.count().level(),
-          .field = request.count().field()},
-      from_(request.from_offset()) {
-  const wire::CountWish& wish = request.count();
-  if (wish.has_below_offset()) below_ = Offset(wish.below_offset());
-  if (wish.has_since_us()) since_ = wish.since_us();
-  if (wish.has_until_us()) until_ = wish.until_us();
-}
-
-void RecordCounter::add(RecordGroup group, std::uint64_t records) {
-  const auto [place, is_new] = counts_.records.try_emplace(std::move(group));
-  place->second += records;
-  if (is_new) message_bytes_ += encoded_bytes(place->first);
-}
-
-bool RecordCounter::count_whole(const EntryHeader& batch) {
-  if (!by_.field.empty()) return false;
-  if (by_.level && std::popcount(batch.level_mask) != 1) return false;
-  ReadRecord any{.event_time = batch.event_time_min};
-  const auto level = static_cast<std::uint8_t>(std::countr_zero(batch.level_mask));
-  if (by_.level && level != 0) any.level = Level{level};
-  if (by_.interval > 0 && query::interval_start(batch.event_time_min, by_.interval) !=
-                              query::interval_start(batch.event_time_max, by_.interval)) {
-    return false;
-  }
-  add(query::group_of(by_, any), batch.record_count);
-  return true;
-}
-
-BatchVerdict RecordCounter::count(const Entry& batch) {
-  const EntryHeader& header = batch.header;
-  const Offset end = header.base_offset + header.record_count;
-  const query::Share share = query_.share_of({.earliest = header.event_time_min,
-                                              .latest = header.event_time_max,
-                                              .levels = header.level_mask});
-  if (share == query::Share::kNone || header.append_time < since_ || header.append_time >= until_) {
-    return {.wanted = false};
-  }
-  const bool whole = header.base_offset >= from_ && end <= below_ && share == query::Share::kAll &&
-                     (header.level_mask & ~level_mask_) == 0;
-  if (whole && count_whole(header)) return {.wanted = false};
-  BatchVerdict verdict{.wanted = true, .bytes = batch.payload.size()};
-  auto reader = BatchReader::open(batch.payload.bytes());
-  if (!reader) return verdict;
-  if (!query_.may_match(reader->remaining())) return {.wanted = false, .bytes = verdict.bytes};
-  // Counted only when all of the batch was read.
-  found_.clear();
-  std::size_t found_bytes = 0;
-  std::vector<FieldView> fields;
-  while (true) {
-    const auto next = reader->next();
-    if (!next) return verdict;
-    if (*next == nullptr) break;
-    const ReadRecord record = view_of(**next, fields);
-    verdict.bytes += record.value.size();
-    const bool counts = record.offset >= from_ && record.offset < below_ &&
-                        (level_bit(record.level) & level_mask_) != 0 &&
-                        (share == query::Share::kAll || query_.matches(record));
-    if (!counts) continue;
-    const RecordGroup& group = found_.emplace_back(query::group_of(by_, record));
-    found_bytes += encoded_bytes(group);
-    if (!by_.field.empty() && !group.value) query::note_other_fields(record, counts_);
-  }
-  if (message_bytes_ + found_bytes > kMessageBytesMax) return verdict;
-  for (RecordGroup& group : found_) add(std::move(group), 1);
-  verdict.wanted = false;
-  return verdict;
-}
-
-Payload RecordCounter::message() const {
+Payload encode(const Counts& counts) {
   wire::Counts message;
-  for (const auto& [key, records] : counts_.records) {
+  for (const auto& [key, records] : counts.records) {
     wire::Counts::Group& group = *message.add_groups();
     group.set_time_us(key.time);
     if (key.level) group.set_level(static_cast<std::uint32_t>(*key.level));
     if (key.value) group.set_value(*key.value);
+    if (key.second_value) group.set_second_value(*key.second_value);
     group.set_records(records);
+    const auto numbers = counts.numbers.find(key);
+    if (numbers != counts.numbers.end()) encode(numbers->second, *group.mutable_numbers());
   }
-  for (const std::string& name : counts_.other_fields) message.add_other_fields(name);
+  for (const std::string& name : counts.other_fields) message.add_other_fields(name);
   const std::string text = message.SerializeAsString();
   return Payload::copy_of(std::as_bytes(std::span(text)));
 }
@@ -233,7 +100,7 @@ Answer encode(ReadOutcome outcome) {
 }
 
 void add_counts(const RecordCounter& counter, Answer& answer) {
-  Payload message = counter.message();
+  Payload message = encode(counter.counts());
   if (message.empty()) return;
   answer.response.mutable_read()->set_counts_bytes(static_cast<std::uint32_t>(message.size()));
   answer.payload.push_back(std::move(message));
@@ -259,19 +126,21 @@ void serve_read(const Router& router, const Call& call, Respond respond) {
   if (!group) return respond(failure(group.error()));
   const std::int64_t waits_until =
       router.now().monotonic_us + std::int64_t{wanted.wait_ms()} * 1000;
-  const std::shared_ptr<RecordCounter> counter = RecordCounter::make(wanted);
-  BatchFilter filter;
-  if (counter) {
-    filter = [counter](const Entry& batch) { return counter->count(batch); };
-  } else {
-    filter = filter_for(wanted.query());
+  std::shared_ptr<RecordCounter> counter;
+  std::shared_ptr<storage::BatchJudge> judge;
+  // A query that this version does not understand is left to the client, which applies it anyway.
+  if (!wanted.query().empty() || wanted.has_count() || wanted.has_count_more()) {
+    if (const auto query = query::Query::parse(wanted.query())) {
+      judge = counter = counter_for(wanted, *query);
+      if (judge == nullptr) judge = std::make_shared<RecordFilter>(*query);
+    }
   }
   ReadRequest request{.shard = shard,
                       .from = Offset(wanted.from_offset()),
                       .bytes_max = wanted.bytes_max(),
                       .deadline_monotonic_us = std::min(waits_until, call.deadline_monotonic_us),
                       .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask(),
-                      .filter = std::move(filter),
+                      .judge = std::move(judge),
                       .close = std::nullopt,
                       .linearizable = wanted.linearizable(),
                       .confirm_by_monotonic_us = call.deadline_monotonic_us};

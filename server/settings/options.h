@@ -59,6 +59,9 @@ struct Options {
   // least one.
   std::uint32_t lanes = 0;
   std::uint32_t flush_workers = 8;
+  // Build finders, and pack sealed segments. Those that exist are used in any case.
+  bool finders = true;
+  bool pack = true;
   // File that gets the port number, for scripts. Empty: none.
   std::string port_file;
 

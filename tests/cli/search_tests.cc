@@ -215,6 +215,40 @@ TEST_F(SearchTest, Counts) {
   EXPECT_THAT(print({"count", "app", "--by", "0s"}), HasSubstr("--by: '0s'"));
 }
 
+TEST_F(SearchTest, CountsBySeveralKeys) {
+  for (const char* status : {"200", "200", "500"}) {
+    add("a", {{.name = "host", .value = "wéb"}, {.name = "status", .value = status}});
+  }
+  add("b", {{.name = "host", .value = "db"}}, Level::kError);
+  EXPECT_THAT(print({"count", "app", "--by", "host,status"}),
+              testing::MatchesRegex("host  status  records\nwéb   200           2  #+\n"
+                                    "db    .none.        1  #+\nwéb   500           1  #+\n"));
+  EXPECT_EQ(print({"count", "app", "--by", "status, level", "-o", "json", "host=db"}),
+            R"({"values":{"level":"error","status":null},"records":1})"
+            "\n");
+  EXPECT_THAT(print({"count", "app", "--by", "a,b,c"}), HasSubstr("two fields at most"));
+  EXPECT_THAT(print({"count", "app", "--by", "1m,1h"}), HasSubstr("one duration at most"));
+  EXPECT_THAT(print({"count", "app", "--by", "host,"}), HasSubstr("--by: 'host,'"));
+  EXPECT_THAT(hint({"count", "app", "--by", "host,stauts"}), HasSubstr("did you mean 'status'?"));
+}
+
+TEST_F(SearchTest, SumsAndPercentilesOfANumber) {
+  for (int ms = 1; ms <= 100; ++ms) add("a", {{.name = "ms", .value = std::to_string(ms)}});
+  add("b", {{.name = "ms", .value = "slow"}}, Level::kWarn);
+  add("c", {{.name = "ms", .value = "-1234.5"}}, Level::kError);
+  EXPECT_EQ(print({"count", "app", "--by", "level", "--of", "ms"}),
+            "level  records     sum     avg     min     p50     p90     p99     max\n"
+            "error        1  -1,235  -1,235  -1,235  -1,235  -1,235  -1,235  -1,235\n"
+            "warn         1\n"
+            "info       100   5,050    50.5       1      50      90      99     100\n");
+  EXPECT_EQ(print({"count", "app", "--of", "ms", "-o", "json", "level:info..warn"}),
+            R"({"records":101,"numbers":100,"sum":5050,"avg":50.5,"min":1,"p50":50,"p90":90,)"
+            R"("p99":99,"max":100})"
+            "\n");
+  EXPECT_THAT(hint({"count", "app", "--of", "ms"}),
+              HasSubstr("1 of 102 records have no number in 'ms'"));
+}
+
 TEST_F(SearchTest, CountingByAFieldThatNoRecordHasSaysWhichThereAre) {
   add("a", {{.name = "host", .value = "web1"}, {.name = "pid", .value = "7"}});
   EXPECT_THAT(print({"count", "app", "--by", "hots"}), HasSubstr("(none)  1"));

@@ -620,7 +620,7 @@ TEST_F(VerbTest, StreamsAreMadeAndListed) {
             ExitCode::kConflict);
   EXPECT_THAT(run(&run_streams_list, {.format = ListFormat::kJson}).out,
               HasSubstr("\"name\":\"app\",\"id\":1,\"shards\":2,\"retention_ms\":604800000"));
-  EXPECT_THAT(run(&run_streams_list, {}).out, HasSubstr("app     2       7d"));
+  EXPECT_THAT(run(&run_streams_list, {}).out, HasSubstr("app     2       0        0 B   7d"));
   EXPECT_THAT(run(&run_streams_describe, {.stream = "app"}).out, HasSubstr("SHARD  GROUP"));
   EXPECT_THAT(run(&run_streams_describe, {.stream = "app", .format = ListFormat::kJson}).out,
               HasSubstr("\"start\":0,\"next\":0"));

@@ -254,6 +254,24 @@ TEST_F(HttpServiceTest, CountsRecordsAndDrawsThemOverTime) {
                            HasSubstr(R"("levels":{"info":1})"), HasSubstr(R"("complete":true)")));
 }
 
+TEST_F(HttpServiceTest, CountsByFieldsOverTimeAndKeepsTheMostFrequentValues) {
+  const auto line = [](std::string_view fields) {
+    return R"({"time":"2026-12-01T10:00:01Z","msg":"x")" + std::string(fields) + "}\n";
+  };
+  ASSERT_EQ(call("PUT", "/v1/streams/app").status / 100, 2);
+  const std::string lines = line(R"(,"host":"a","ms":1)") + line(R"(,"host":"a","ms":4)") +
+                            line(R"(,"host":"b")") + line("");
+  ASSERT_EQ(call("POST", "/v1/streams/app/records", lines).status, 200);
+  EXPECT_EQ(call("GET", "/v1/streams/app/counts?by=host&limit=1").body,
+            "{\"value\":\"a\",\"records\":2}\n{\"others\":true,\"records\":1}\n"
+            "{\"value\":null,\"records\":1}\n");
+  EXPECT_THAT(call("GET", "/v1/streams/app/counts?step=1m&by=host&limit=1").body,
+              HasSubstr(R"("values":{"a":2},"others":1,"none":1})"));
+  EXPECT_THAT(call("GET", "/v1/streams/app/counts?by=1m,host&of=ms").body,
+              HasSubstr(R"("host":"a"},"records":2,"numbers":2,"sum":5,"avg":2.5,)"));
+  EXPECT_EQ(call("GET", "/v1/streams/app/counts?step=1m&by=host,ms").status, 400);
+}
+
 TEST_F(HttpServiceTest, TakesWhatOtherLogSystemsAreSent) {
   const HttpReply otlp = call("POST", "/v1/logs",
                               R"({"resourceLogs":[{"resource":{"attributes":[{"key":"service.name",

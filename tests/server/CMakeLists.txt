@@ -51,6 +51,8 @@ lignum_test(server_state_tests
   APART eviction_tests.cc shard_state_tests.cc state_random_tests.cc
   LIBRARIES lignum_state LABELS "unit;proof")
 
+lignum_test(server_search_tests
+  SOURCES search_tests.cc LIBRARIES lignum_search lignum_sim fmt::fmt LABELS "unit;proof")
 lignum_test(server_space_tests
   SOURCES shortage_tests.cc size_tests.cc
   APART space_tests.cc

@@ -99,7 +99,12 @@ TEST_F(ClusterTest, NewsOfACommitGoesWithTheNextEntriesOrSoonAfter) {
     return true;
   });
   constexpr std::size_t kAppends = 20;
-  for (std::size_t i = 0; i < kAppends; ++i) ASSERT_TRUE(append(1));
+  for (std::size_t i = 0; i < kAppends; ++i) {
+    const Pending pending = cluster.node(*cluster.leader(kData))
+                                .send(append_request(stream, 0), make_batch(1, std::nullopt));
+    cluster.advance(500);
+    ASSERT_TRUE(pending->has_value());
+  }
   EXPECT_LT(without_entries, kAppends);
   // Much less than the time to the next heartbeat.
   cluster.advance(5'000);

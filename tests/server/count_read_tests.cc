@@ -14,13 +14,13 @@
 #include "net/client/client.h"
 #include "net/client/client_convert.h"
 #include "net/proto/client.pb.h"
-#include "net/query/matching.h"
+#include "net/query/counting.h"
 #include "net/query/query.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
+#include "server/search/sieve.h"
 #include "server/service/call.h"
-#include "server/service/record_view.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
@@ -180,8 +180,8 @@ TEST_F(CountReadTest, AQueryThatIsNotUnderstoodReturnsTheRecords) {
 
 // Their counts would not fit into one message.
 TEST_F(CountReadTest, VeryManyLongValuesAreLeftToTheReader) {
-  for (int batch = 0; batch < 3; ++batch) {
-    std::vector<Made> records(40);
+  for (int batch = 0; batch < 2; ++batch) {
+    std::vector<Made> records(batch == 0 ? 10 : 70);
     for (std::size_t i = 0; i < records.size(); ++i) {
       records[i].host = std::to_string(batch) + "/" + std::to_string(i) + std::string(90'000, 'x');
     }
@@ -192,9 +192,9 @@ TEST_F(CountReadTest, VeryManyLongValuesAreLeftToTheReader) {
   const auto answer = node->call(wanted);
   ASSERT_TRUE(answer && answer->response.has_read());
   const wire::ReadReply& reply = answer->response.read();
-  EXPECT_EQ(reply.next_offset(), 120U);
-  EXPECT_EQ(reply.batches_size(), 2);
-  EXPECT_EQ(net::counts_of(answer->payload.back().bytes())->records.size(), 40U);
+  EXPECT_EQ(reply.next_offset(), 80U);
+  EXPECT_EQ(reply.batches_size(), 1);
+  EXPECT_EQ(net::counts_of(answer->payload.back().bytes())->records.size(), 10U);
 }
 
 // Whole batches are often counted or left out by their header, or by a search through all of their

@@ -47,8 +47,7 @@ using testing::read_request;
 using testing::SimCluster;
 
 constexpr GroupId kData{1};
-constexpr SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10,
-                                        .segment_bytes_max = 256 << 10};
+const SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10, .segment_bytes_max = 256 << 10};
 
 using Facts = std::map<GroupId, std::vector<raft::Survivor>>;
 

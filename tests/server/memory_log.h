@@ -22,6 +22,7 @@
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/log_mark.h"
+#include "storage/log/log_search.h"
 #include "storage/log/log_stage.h"
 
 namespace lignum::server::testing {
@@ -101,6 +102,15 @@ class MemoryLog final : public storage::Log {
     auto plan = std::make_unique<Plan>();
     for (Index i = from; i <= to; i = i.next()) plan->entries.push_back(entries_[i.value() - 1]);
     return plan;
+  }
+  [[nodiscard]] storage::SearchPlan search_shard(
+      ShardKey shard, const storage::ShardReadOptions& options,
+      std::shared_ptr<storage::BatchJudge> judge) override {
+    storage::ShardReadOptions all_levels = options;
+    all_levels.level_mask = kLevelMaskAll;
+    return [plan = read_shard(shard, all_levels), options, judge = std::move(judge)] {
+      return storage::search_entries(plan->run().value_or(std::vector<Entry>()), options, *judge);
+    };
   }
   [[nodiscard]] std::unique_ptr<storage::ReadPlan> read_shard(
       ShardKey shard, const storage::ShardReadOptions& options) override {

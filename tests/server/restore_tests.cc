@@ -53,8 +53,7 @@ using ::testing::HasSubstr;
 
 constexpr std::uint32_t kGroups = 2;
 constexpr std::uint32_t kShards = 4;
-constexpr SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10,
-                                        .segment_bytes_max = 256 << 10};
+const SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10, .segment_bytes_max = 256 << 10};
 
 net::CallResult ask(SimCluster& cluster, const wire::Request& request,
                     const std::vector<std::byte>& payload = {}) {

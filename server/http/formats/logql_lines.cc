@@ -178,6 +178,14 @@ Result<void> LogqlLines::read_line_filter(std::string_view filter) {
 // What follows a '|'.
 Result<void> LogqlLines::read_pipe() {
   if (in_.take_word("unwrap")) return read_unwrap();
+  // Grafana adds this to the query of its chart. Without a parser there is no such label, and
+  // without a stage the nodes can count.
+  if (LogqlScanner ahead(in_); query_->stages.empty() && ahead.take_word("drop") &&
+                               ahead.take_word("__error__") && ahead.take("[")) {
+    in_.take_word("drop");
+    in_.take_word("__error__");
+    return {};
+  }
   TRY_ASSIGN(stage, read_stage(in_));
   if (!stage.run) {
     TRY_ASSIGN(filter, read_label_filter(in_));

@@ -1,0 +1,134 @@
+// GET /v1/streams/NAMES/counts (docs/http.md).
+
+#include <fmt/format.h>
+
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <variant>
+
+#include "net/client/client.h"
+#include "net/query/counting.h"
+#include "net/reading/record_tally.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/backend.h"
+#include "server/http/exchange.h"
+#include "server/http/read_records.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "storage/format/level.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+constexpr std::chrono::milliseconds kCountsWait{250};
+// A chart that comes late is of no use: it shows what was counted until then.
+constexpr std::chrono::seconds kChartMax{5};
+constexpr std::size_t kChartRowsMax = 10'000;
+// The values of a field that a chart tells apart, unless `limit` says otherwise.
+constexpr std::size_t kChartValues = 10;
+
+// What the parameters by, step and of ask for.
+Result<CountBy> count_by(const Request& request) {
+  CountBy by;
+  const auto keys = request.parameter("by");
+  if (keys) {
+    const auto parsed = RecordTally::parse_by(*keys);
+    if (!parsed) return fail(Errc::kInvalidArgument, "by: " + parsed.error().message());
+    by = *parsed;
+  }
+  by.of = request.parameter("of").value_or("");
+  const auto text = request.parameter("step");
+  if (!text) return by;
+  const auto step = parse_duration(*text);
+  if (!step || *step < std::chrono::milliseconds(1)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("step: '{}' must be a duration such as 10s or 1m", *text));
+  }
+  if (by.interval > 0 || !by.second_field.empty() || (by.level && !by.field.empty()) ||
+      !by.of.empty()) {
+    return fail(Errc::kInvalidArgument,
+                "step goes with by=level or one field; for more leave it out, as in by=1m,host");
+  }
+  by.interval = step->count();
+  by.level = by.field.empty();
+  return by;
+}
+
+boost::json::object chart_json(const RecordTally& tally, const CountBy& by, bool complete) {
+  const char* const member = by.level ? "levels" : "values";
+  boost::json::array rows;
+  std::optional<TimeUs> time;
+  for (const RecordTally::Row& row : tally.rows()) {
+    if (std::exchange(time, row.group.time) != row.group.time) {
+      rows.push_back(boost::json::object{{"time", rfc3339(row.group.time, Zone::kUtc)},
+                                         {member, boost::json::object()}});
+    }
+    boost::json::object& out = rows.back().as_object();
+    if (by.level) {
+      const std::string name(row.group.level ? level_name(*row.group.level) : "none");
+      out[member].as_object()[name] = row.records;
+    } else if (row.group.value) {
+      out[member].as_object()[value_for_json(*row.group.value)] = row.records;
+    } else {
+      out[row.others ? "others" : "none"] = row.records;
+    }
+  }
+  return {{"step_ms", by.interval / 1000}, {"complete", complete}, {"rows", std::move(rows)}};
+}
+
+// Returns false if the chart has not all records: it took too long, or would have too many rows.
+Result<bool> count_chart(Exchange& exchange, Tail& tail, const CountBy& by, RecordTally& tally) {
+  const auto until = std::chrono::steady_clock::now() + kChartMax;
+  std::set<TimeUs> times;
+  while (exchange.is_open() && std::chrono::steady_clock::now() < until) {
+    TRY_ASSIGN(item, tail.next(kCountsWait));
+    if (std::holds_alternative<Tail::End>(item)) return true;
+    Counts counts = query::counts_in(by, item);
+    const std::size_t too_many = std::erase_if(counts.records, [&times](const auto& counted) {
+      if (times.size() < kChartRowsMax) times.insert(counted.first.time);
+      return !times.contains(counted.first.time);
+    });
+    tally.add(counts);
+    if (too_many > 0) break;
+  }
+  return false;
+}
+
+}  // namespace
+
+Replied count_records(const Backend& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  TRY(request.check_parameters({"query", "since", "until", "by", "of", "step", "limit", "shard"}));
+  const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
+  TRY_ASSIGN(wish, record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent));
+  TRY_ASSIGN(by, count_by(request));
+  TRY_ASSIGN(limit, request.number("limit"));
+  wish.options.count = by;
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish)));
+  RecordTally tally(by);
+  if (request.parameter("step")) {
+    TRY_ASSIGN(complete, count_chart(exchange, *tail, by, tally));
+    tally.keep_most_frequent(limit.value_or(kChartValues));
+    return Reply{.body = boost::json::serialize(chart_json(tally, by, complete)) + "\n"};
+  }
+  while (true) {
+    if (!exchange.is_open()) return fail(Errc::kShuttingDown, "not all records were counted");
+    TRY_ASSIGN(item, tail->next(kCountsWait));
+    if (std::holds_alternative<Tail::End>(item)) break;
+    tally.add(query::counts_in(by, item));
+  }
+  if (limit) tally.keep_most_frequent(*limit);
+  return Reply{.type = "application/x-ndjson", .body = tally.json()};
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,25 @@
+#pragma once
+
+// The numbers that a LogQL query asks for.
+
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/backend.h"
+#include "server/http/exchange.h"
+#include "server/http/formats/logql.h"
+#include "server/http/formats/loki_replies.h"
+#include "server/http/loki_range.h"
+
+namespace lignum::server::http {
+
+// Returns the series of a query that has a metric, with points at range.start, one `step` later and
+// so on, up to and including range.end. Blocks until all is counted, or `exchange` is closed.
+// kInvalidArgument if there are too many points or series; otherwise fails like a tail.
+[[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const Backend& backend,
+                                                          Exchange& exchange,
+                                                          const LokiQuery& query,
+                                                          const LokiRange& range, TimeUs step);
+
+}  // namespace lignum::server::http

@@ -1,0 +1,101 @@
+#pragma once
+
+#include <array>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/query/query.h"
+#include "raft/base/types.h"
+#include "storage/finder/finder.h"
+
+namespace lignum::server {
+
+// Counts records by the columns of one finder, batch by batch, without reading them.
+//
+// The codes of a record are put side by side into one number, its key. Keys are counted, and only
+// turned into values at the end. Used by one thread; the finder and `by` outlive it.
+class ColumnCounter {
+ public:
+  // Only records with a level in `level_mask` are counted.
+  ColumnCounter(storage::Finder& finder, const CountBy& by, std::uint32_t level_mask)
+      : finder_(finder), by_(by), level_mask_(level_mask) {}
+
+  // Prepares to count the records of the batch from number `from` on, each if its share is "all".
+  // Returns false if the finder does not know enough about one of them. Counts nothing yet.
+  [[nodiscard]] bool prepare(const storage::FinderBatch& batch, std::size_t from,
+                             std::span<const query::Share> shares);
+  // The most groups that count() would add.
+  [[nodiscard]] std::size_t new_groups_max() const;
+  // After a successful prepare(). Adds only Counts::other_fields to `counts`.
+  void count(Counts& counts);
+
+  // The groups so far, and the most bytes that the values of one have.
+  [[nodiscard]] std::size_t groups() const { return counted_.size() + dense_keys_.size(); }
+  [[nodiscard]] std::size_t value_bytes_max() const { return value_bytes_max_; }
+
+  struct Counted {
+    RecordGroup group;
+    std::optional<double> number;
+    std::uint64_t records = 0;
+  };
+  // Returns all that was counted. A group may come more than once. Called once.
+  [[nodiscard]] std::vector<Counted> take();
+
+ private:
+  // Keys of so few bits are counted in an array.
+  static constexpr unsigned kDenseBitsMax = 16;
+  // A column that is counted by, and the place of its code in a key. Null: not asked for.
+  struct Part {
+    const storage::FinderColumn* column = nullptr;
+    unsigned shift = 0;
+    unsigned bits = 0;
+  };
+  enum PartOf : std::uint8_t { kFirstField, kSecondField, kNumber, kLevel };
+
+  void load_columns();
+  [[nodiscard]] std::span<const std::uint16_t> codes_of(const storage::FinderColumn& column) const;
+  // Both return false if a chosen record has a value, or names, that the finder does not list.
+  [[nodiscard]] bool check_codes(PartOf part);
+  [[nodiscard]] bool note_names(std::size_t record);
+  void empty_dense();
+
+  storage::Finder& finder_;
+  const CountBy& by_;
+  const std::uint32_t level_mask_;
+
+  // Set by load_columns(), which the first batch calls.
+  bool loaded_ = false;
+  bool complete_ = true;
+  std::array<Part, 4> parts_{};
+  unsigned key_bits_ = 0;
+  std::size_t value_bytes_max_ = 0;
+  const storage::FinderColumn* levels_ = nullptr;
+  // For each code of levels_: level_mask_ has it.
+  std::vector<std::uint8_t> wanted_levels_;
+  // The column of names, once it is needed; and for each code whether it was noted.
+  const storage::FinderColumn* names_ = nullptr;
+  std::vector<bool> noted_;
+
+  // From prepare() to count(). For each record from first_record_ on: 1 if it counts, and its key.
+  std::size_t first_record_ = 0;
+  std::vector<std::uint8_t> chosen_;
+  std::vector<std::uint64_t> keys_;
+  // Their interval, if they all have the same.
+  std::optional<TimeUs> interval_;
+  std::vector<std::uint16_t> names_to_note_;
+
+  // By interval and key.
+  boost::unordered_flat_map<std::pair<TimeUs, std::uint64_t>, std::uint64_t> counted_;
+  // More records, of one interval: by key, and the keys that have some.
+  TimeUs dense_interval_ = 0;
+  std::vector<std::uint32_t> dense_;
+  std::vector<std::uint16_t> dense_keys_;
+};
+
+}  // namespace lignum::server
