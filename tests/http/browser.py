@@ -31,6 +31,7 @@ class Browser:
         self.received = b""
         self.number = 0
         self.session = None
+        self.is_phone = False
         target = self.call("Target.createTarget", url=address)["targetId"]
         self.session = self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
 
@@ -62,17 +63,63 @@ class Browser:
             raise RuntimeError(result["exceptionDetails"])
         return result["result"].get("value")
 
-    def wait_for(self, text, seconds=30):
-        """Waits until the page shows the text; returns whether it did."""
+    def wait_until(self, condition, seconds=30):
+        """Waits until a JavaScript expression is true; returns whether it was."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             try:
-                if text in (self.run("document.body?.innerText") or ""):
+                if self.run(f"Boolean({condition})"):
                     return True
             except RuntimeError:
-                pass  # another page is being loaded
-            time.sleep(0.1)
+                pass  # another page is being loaded, or an element is not there yet
+            time.sleep(0.03)
         return False
+
+    def wait_for(self, text, seconds=30):
+        """Waits until the page shows the text; returns whether it did."""
+        return self.wait_until(f"document.body.innerText.includes({json.dumps(text)})", seconds)
+
+    def open(self, address):
+        """Loads a page, even if only the part after '#' differs."""
+        for url in ("about:blank", address):
+            self.run("window.isLeft = true")
+            self.call("Page.navigate", url=url)
+            if not self.wait_until("!window.isLeft && document.readyState === 'complete'"):
+                raise RuntimeError(f"{url} is not loaded")
+
+    def resize(self, width, height, is_phone=False):
+        self.is_phone = is_phone
+        self.call("Emulation.setDeviceMetricsOverride", width=width, height=height,
+                  deviceScaleFactor=1, mobile=is_phone)
+        self.call("Emulation.setTouchEmulationEnabled", enabled=is_phone)
+
+    def click(self, selector):
+        """Clicks or taps as a user does: the element must be in the window, and not be covered."""
+        find = f"""window.placeToClick = (() => {{
+          const element = document.querySelector({json.dumps(selector)});
+          element.scrollIntoView({{block: 'nearest', inline: 'nearest'}});
+          const {{left, top, width, height}} = element.getBoundingClientRect();
+          const place = {{x: left + width / 2, y: top + height / 2}};
+          return element.contains(document.elementFromPoint(place.x, place.y)) && place;
+        }})()"""
+        if not self.wait_until(find):
+            raise RuntimeError(f"{selector} cannot be reached")
+        place = self.run("window.placeToClick")
+        if self.is_phone:
+            self.call("Input.dispatchTouchEvent", type="touchStart", touchPoints=[place])
+            self.call("Input.dispatchTouchEvent", type="touchEnd", touchPoints=[])
+            return
+        for kind in ("mousePressed", "mouseReleased"):
+            self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **place)
+
+    def type(self, text):
+        self.call("Input.insertText", text=text)
+
+    def press(self, key):
+        code = {"Tab": 9, "Enter": 13, "Escape": 27, "ArrowUp": 38, "ArrowDown": 40}[key]
+        self.call("Input.dispatchKeyEvent", type="keyDown", key=key, windowsVirtualKeyCode=code,
+                  text="\r" if key == "Enter" else "")
+        self.call("Input.dispatchKeyEvent", type="keyUp", key=key, windowsVirtualKeyCode=code)
 
     def close(self):
         self.process.kill()
