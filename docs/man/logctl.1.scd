@@ -224,8 +224,11 @@ into JSON.
 
 *count* prints how many records match. It takes the streams and filters of *read*.
 
-*--by* _level|DURATION|FIELD_
-	Count for each level, interval such as 1m, or value of a field.
+*--by* _level|DURATION|FIELD_[,...]
+	Count for each level, interval such as 1m, or value of a field. Several are joined with commas, as in
+	host,status; two fields at most.
+*--of* _FIELD_
+	Also the sum, average, minimum, maximum and percentiles of the numbers in this field.
 *-o*, *--output* _table|json_
 	A table with bars, or one JSON object per line.
 

@@ -65,6 +65,13 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 *--groups* _N_ (*LOGD_GROUPS*, _groups_)
 	Data groups of a new data directory; an existing one keeps its own number. Default: 8.
 
+*--finders*=_BOOL_ (*LOGD_FINDERS*, _finders_)
+	Build finders, which make searches and counts fast, while a core is free. Default: true.
+
+*--pack*=_BOOL_ (*LOGD_PACK*, _pack_)
+	Compress full segments while a core is free. Versions that cannot do this refuse the data directory
+	once a segment is packed. Default: true.
+
 *--lanes* _N_ (*LOGD_LANES*, _lanes_)
 	Threads that run connections and groups. Default: 0, one fewer than there are cores.
 
