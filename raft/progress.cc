@@ -82,6 +82,9 @@ void Progress::on_sent(std::uint64_t entries, std::size_t bytes, Index commit) {
 void Progress::on_commit_sent(Index commit) { sent_commit_ = std::max(sent_commit_, commit); }
 
 bool Progress::on_accepted(Index match, Index base) {
+  // The reply to a snapshot that the follower does not need may name an index below match(). It
+  // still ends the transfer.
+  if (state_ == ProgressState::kSnapshot) match = std::max(match, match_);
   if (match < match_) return false;
   const bool grew = match > match_;
   match_ = match;

@@ -224,6 +224,14 @@ TEST(Progress, ASnapshotThatFailedIsRepeatedAfterAHeartbeat) {
   EXPECT_FALSE(progress.paused());
 }
 
+TEST(Progress, TheReplyToANeedlessSnapshotEndsItEvenBelowTheMatch) {
+  Progress progress = replicating_from(41);
+  progress.become_snapshot();
+  EXPECT_TRUE(progress.on_accepted(Index(37), Index(30)));
+  EXPECT_EQ(progress.state(), ProgressState::kReplicate);
+  EXPECT_EQ(progress.match(), Index(41));
+}
+
 // Any acknowledgement that reconnects the follower with the log ends it, whatever snapshot was
 // meant (etcd-io/raft 110).
 TEST(Progress, AnAcknowledgementThatConnectsEndsTheSnapshot) {
