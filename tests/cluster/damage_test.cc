@@ -68,7 +68,8 @@ fs::path hurt(const fs::path& data, int number) {
 }
 
 TEST(Damage, WhatIsWholeIsServedAndTheRestNamed) {
-  Node node;
+  // In a packed segment hurt() would not find the records.
+  Node node({.flags = {"--pack=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_NO_FATAL_FAILURE(fill(node));
   ASSERT_TRUE(node.terminate().has_value());

@@ -64,7 +64,8 @@ class Verify : public testing::Test {
     return files;
   }
 
-  Node node_;
+  // The tests know where records lie in a segment that is not packed.
+  Node node_{{.flags = {"--pack=false"}}};
 };
 
 void flip(const fs::path& file, std::size_t byte) {
