@@ -103,7 +103,8 @@ Level level_from_syslog(std::uint8_t severity) {
 }
 
 std::optional<Level> level_from_header(std::string_view text) {
-  if (text.empty() || text.size() > 2 || text[0] == '0') {
+  if (text.size() > 2) return level_from_name(text);
+  if (text.empty() || text[0] == '0') {
     return std::nullopt;
   }
   std::uint8_t number = 0;

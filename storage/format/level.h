@@ -2,8 +2,8 @@
 
 // Severity of a record, numbered as in OpenTelemetry (logs data model, SeverityNumber 1..24).
 //
-// On disk and on the wire, the level is the record header "level" with the decimal number as text.
-// That header name is reserved. Names and syslog numbers are for people.
+// On disk and on the wire, the level is the record header "level". Lignum's own programs write the
+// decimal number as text; Kafka clients may also write a name. Syslog numbers are for people.
 
 #include <cstdint>
 #include <optional>
@@ -36,7 +36,7 @@ inline constexpr std::string_view kLevelHeader = "level";
 [[nodiscard]] std::optional<Level> level_from_name(std::string_view name);
 // Converts a syslog severity 0..7 (0 = emerg).
 [[nodiscard]] Level level_from_syslog(std::uint8_t severity);
-// Parses the decimal text "1".."24" of the record header.
+// Parses the text of the record header: "1".."24", or as level_from_name().
 [[nodiscard]] std::optional<Level> level_from_header(std::string_view text);
 
 // Bit n stands for severity number n, bit 0 for "no level".

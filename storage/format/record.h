@@ -17,6 +17,12 @@ namespace lignum {
 struct HeaderView {
   std::string_view key;
   std::optional<Bytes> value;
+
+  // The level that this header states. Empty if it has another name, or its text is no level.
+  [[nodiscard]] std::optional<Level> level() const {
+    if (key != kLevelHeader || !value) return std::nullopt;
+    return level_from_header({reinterpret_cast<const char*>(value->data()), value->size()});
+  }
 };
 
 // A record to be added to a batch. Borrows all its data.
@@ -36,8 +42,7 @@ struct RecordView {
   std::optional<Bytes> value;
   std::span<const HeaderView> headers;
 
-  // The level from the reserved header. Empty if there is no such header or its value is not a
-  // decimal number 1..24.
+  // The level of the first header that states one. All other headers are fields.
   [[nodiscard]] std::optional<Level> level() const;
 };
 

@@ -74,10 +74,9 @@ Result<Codec> check_fixed_part(const BatchHeader& header) {
                     " and last offset delta " + std::to_string(header.last_offset_delta) +
                     " do not agree");
   }
-  const bool anonymous = header.producer_id == -1;
-  const bool fits = anonymous ? header.producer_epoch == -1 && header.base_sequence == -1
-                              : header.producer_epoch >= 0 && header.base_sequence >= 0;
-  if (header.producer_id < -1 || !fits) {
+  // Without an id the other two mean nothing, and some Kafka clients leave them at 0.
+  const bool fits = header.producer_epoch >= 0 && header.base_sequence >= 0;
+  if (header.producer_id < -1 || (header.producer_id != -1 && !fits)) {
     return fail(Errc::kInvalidArgument,
                 "record batch: producer id " + std::to_string(header.producer_id) + ", epoch " +
                     std::to_string(header.producer_epoch) + ", sequence " +
@@ -99,17 +98,7 @@ Result<std::uint32_t> level_bit_of(RecordFields& fields, std::int32_t number) {
     if (const auto trouble = parse_header(fields.headers, header)) {
       return bad_record(number, *trouble);
     }
-    if (header.key != kLevelHeader) {
-      continue;
-    }
-    if (level) {
-      return bad_record(number, "it has more than one header 'level'");
-    }
-    const Bytes text = header.value.value_or(Bytes{});
-    level = level_from_header({reinterpret_cast<const char*>(text.data()), text.size()});
-    if (!level) {
-      return bad_record(number, "its reserved header 'level' is not a decimal number 1..24");
-    }
+    if (!level) level = header.level();
   }
   if (!fields.headers.at_end()) {
     return bad_record(number, "bytes follow its last header");
@@ -238,6 +227,11 @@ Result<BatchSummary> validate_batch(Bytes batch, const BatchLimits& limits) {
 
 void patch_base_offset(std::span<std::byte> batch, Offset base) {
   store_be<std::uint64_t>(batch, 0, base.value());
+}
+
+void clear_broker_fields(std::span<std::byte> batch) {
+  patch_base_offset(batch, Offset(0));
+  store_be<std::int32_t>(batch, kLengthCoversFrom, -1);
 }
 
 Offset base_offset_of(Bytes batch) { return Offset(load_be<std::uint64_t>(batch, 0)); }

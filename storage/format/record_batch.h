@@ -120,10 +120,8 @@ struct BatchSummary {
 // Validates a batch before it is admitted (rules A6). After this check the server does not look at
 // the records again. Allocates memory only to decompress.
 //
-// Checks lengths, magic, CRC, attributes, base offset 0, leader epoch -1, the producer fields (all
-// or none), the record count, offset deltas 0 .. n-1, shape and size of every record, and the
-// reserved header "level" (a decimal number 1..24, at most once in a record). Kafka producers send
-// a leader epoch of 0 or -1; the Kafka front end sets it to -1 first.
+// Checks lengths, magic, CRC, attributes, base offset 0, leader epoch -1, the producer fields, the
+// record count, offset deltas 0 .. n-1, and shape and size of every record.
 //   kCorrupt          the CRC does not match, or the compressed records are damaged
 //   kTooLarge         batch, record or decompressed size is over its limit
 //   kUnsupported      magic, codec or attribute bits that this build does not accept
@@ -132,6 +130,10 @@ struct BatchSummary {
 
 // Sets the offset of the batch's first record. `batch` must have been validated.
 void patch_base_offset(std::span<std::byte> batch, Offset base);
+
+// Sets base offset 0 and leader epoch -1, which Kafka clients fill in as they like. `batch` must
+// have at least kBatchHeaderBytes.
+void clear_broker_fields(std::span<std::byte> batch);
 
 // Returns the base offset stored in the batch. `batch` must have at least 8 bytes.
 [[nodiscard]] Offset base_offset_of(Bytes batch);

@@ -40,19 +40,6 @@ Result<void> check_headers(std::span<const HeaderView> headers) {
                                             " headers, the limit is " +
                                             std::to_string(kRecordHeadersMax));
   }
-  bool has_level = false;
-  for (const HeaderView& header : headers) {
-    if (header.key != kLevelHeader) {
-      continue;
-    }
-    const Bytes text = header.value.value_or(Bytes{});
-    if (has_level ||
-        !level_from_header({reinterpret_cast<const char*>(text.data()), text.size()})) {
-      return fail(Errc::kInvalidArgument,
-                  "the header 'level' is reserved: a decimal number 1..24, once a record");
-    }
-    has_level = true;
-  }
   return {};
 }
 

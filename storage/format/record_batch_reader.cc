@@ -19,10 +19,7 @@ namespace lignum {
 
 std::optional<Level> RecordView::level() const {
   for (const HeaderView& header : headers) {
-    if (header.key == kLevelHeader) {
-      const Bytes text = header.value.value_or(Bytes{});
-      return level_from_header({reinterpret_cast<const char*>(text.data()), text.size()});
-    }
+    if (const auto stated = header.level()) return stated;
   }
   return std::nullopt;
 }

@@ -42,7 +42,8 @@ TEST(Level, SyslogSeveritiesFall) {
   }
 }
 
-TEST(Level, HeadersAreDecimalOneToTwentyFour) {
+TEST(Level, HeadersAreDecimalOneToTwentyFourOrNames) {
+  EXPECT_EQ(level_from_header("Info"), Level::kInfo);
   for (int number = -1; number <= 30; ++number) {
     const auto level = level_from_header(std::to_string(number));
     ASSERT_EQ(level.has_value(), number >= 1 && number <= 24) << number;
@@ -50,7 +51,7 @@ TEST(Level, HeadersAreDecimalOneToTwentyFour) {
       ASSERT_EQ(static_cast<int>(*level), number);
     }
   }
-  for (const std::string_view text : {"", "01", " 1", "1 ", "+1", "info", "1a", "017"}) {
+  for (const std::string_view text : {"", "01", " 1", "1 ", "+1", "loud", "1a", "017"}) {
     EXPECT_EQ(level_from_header(text), std::nullopt) << text;
   }
 }

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <fstream>
+#include <initializer_list>
 #include <ios>
 #include <limits>
 #include <memory>
@@ -446,43 +447,27 @@ TEST(RecordBatch, CountAndDeltaThatLieTogetherAreRefused) {
   EXPECT_EQ(errc_of(validate_batch(huge)), Errc::kInvalidArgument);
 }
 
-// The builder refuses these headers too, so they are made under another name.
-Batch with_levels(std::span<const HeaderView> headers) {
+// The levels of a batch whose only record has headers "level" with these texts.
+std::uint32_t levels_with(std::initializer_list<std::string_view> texts) {
+  std::vector<HeaderView> headers;
+  for (const std::string_view text : texts)
+    headers.push_back({.key = "level", .value = bytes_of(text)});
   BatchBuilder builder;
-  EXPECT_TRUE(builder.add({.value = bytes_of("fine")}));
   EXPECT_TRUE(builder.add({.value = bytes_of("x"), .headers = headers}));
-  Batch batch = *builder.build(std::nullopt, Codec::kNone);
-  for (auto found = batch.begin();;) {
-    const auto name = bytes_of("LEVEL");
-    found = std::search(found, batch.end(), name.begin(), name.end());
-    if (found == batch.end()) {
-      reseal(batch);
-      return batch;
-    }
-    std::ranges::copy(bytes_of("level"), found);
-  }
+  const Batch batch = *builder.build(std::nullopt, Codec::kNone);
+  const std::uint32_t mask = validate_batch(batch).value().level_mask;
+  EXPECT_EQ(level_bit((*BatchReader::open(batch)->next())->level()), mask);
+  return mask;
 }
 
-TEST(RecordBatch, TheReservedHeaderMustBeALevel) {
-  for (const std::string_view text : {"", "0", "25", "info", "017"}) {
-    const std::array headers = {HeaderView{.key = "LEVEL", .value = bytes_of(text)}};
-    const auto summary = validate_batch(with_levels(headers));
-    ASSERT_FALSE(summary) << text;
-    EXPECT_EQ(summary.error().code(), Errc::kInvalidArgument);
-    EXPECT_THAT(summary.error().message(), testing::HasSubstr("record 1 of the batch"));
-    EXPECT_THAT(summary.error().message(), testing::HasSubstr("level"));
-    BatchBuilder builder;
-    const std::array reserved = {HeaderView{.key = "level", .value = bytes_of(text)}};
-    EXPECT_EQ(errc_of(builder.add({.headers = reserved})), Errc::kInvalidArgument);
-    EXPECT_TRUE(builder.empty());
+TEST(RecordBatch, TheFirstHeaderThatStatesALevelIsTheLevel) {
+  for (const std::string_view text : {"", "0", "25", "017", "loud"}) {
+    EXPECT_EQ(levels_with({text}), level_bit(std::nullopt)) << text;
   }
-  const std::array once = {HeaderView{.key = "LEVEL", .value = bytes_of("24")}};
-  EXPECT_EQ(validate_batch(with_levels(once))->level_mask, 1U | 1U << 24U);
-  const std::array twice = {once[0], once[0]};
-  EXPECT_EQ(errc_of(validate_batch(with_levels(twice))), Errc::kInvalidArgument);
-  BatchBuilder builder;
-  const std::array reserved = {level_header(Level::kInfo), level_header(Level::kInfo)};
-  EXPECT_EQ(errc_of(builder.add({.headers = reserved})), Errc::kInvalidArgument);
+  EXPECT_EQ(levels_with({"24"}), level_bit(Level::kFatal4));
+  EXPECT_EQ(levels_with({"WARNING"}), level_bit(Level::kWarn));
+  EXPECT_EQ(levels_with({"info", "17"}), level_bit(Level::kInfo));
+  EXPECT_EQ(levels_with({"loud", "17"}), level_bit(Level::kError));
 }
 
 TEST(RecordBatch, Limits) {
