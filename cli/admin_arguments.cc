@@ -18,17 +18,20 @@
 #include "cli/flag_value.h"
 #include "cli/help_texts.h"
 #include "cli/options.h"
+#include "cli/read_arguments.h"
 #include "cli/terminal.h"
 #include "net/client/client.h"
+#include "net/reading/stream_choice.h"
 #include "net/text/nearest_word.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 
 namespace lignum::cli {
 
 namespace {
 
-constexpr std::array<std::string_view, 3> kRights = {"read", "write", "manage"};
+constexpr std::array<std::string_view, 4> kRights = {"read", "write", "manage", "group"};
 
 // Names have no commas, so "app,web" means both. The node checks the names.
 void add_rules(std::string_view right, const std::vector<std::string>& lists,
@@ -68,6 +71,7 @@ void declare_settings(CLI::App* verb, UserArguments& words) {
   rule("--read", words.read, "Read these streams: NAME, or the beginning of names and '*'");
   rule("--write", words.write, "Append to these streams, and create them");
   rule("--manage", words.manage, "Create, change, trim and delete these streams");
+  rule("--group", words.group, "Use, move and delete these consumer groups of Kafka clients");
   verb->add_option("--write-rate", words.write_rate,
                    "Limit on each node, such as 10MiB/s, or 'unlimited'");
   verb->add_option("--read-rate", words.read_rate, "The same for reading");
@@ -79,6 +83,7 @@ Result<UserSettings> settings_of(const UserArguments& words) {
   add_rules("read", words.read, settings.rules);
   add_rules("write", words.write, settings.rules);
   add_rules("manage", words.manage, settings.rules);
+  add_rules("group", words.group, settings.rules);
   TRY_ASSIGN(write_rate, rate_flag("--write-rate", words.write_rate));
   TRY_ASSIGN(read_rate, rate_flag("--read-rate", words.read_rate));
   settings.write_rate = write_rate;
@@ -96,7 +101,7 @@ Result<Verb> set_options(const UserArguments& words, UserSettings settings) {
                        options.settings.write_rate || options.settings.read_rate;
   if (changes) return options;
   return fail(Errc::kInvalidArgument,
-              "nothing to change: add a right (--read, --write, --manage, --admin), "
+              "nothing to change: add a right (--read, --write, --manage, --group, --admin), "
               "--revoke or a rate");
 }
 
@@ -106,6 +111,37 @@ Result<Verb> key_verb(const CLI::App& key, const UserArguments& words) {
   TRY_ASSIGN(number, flag_value("NUMBER", parse_whole_number(words.key, kMost)));
   return KeyRemoveOptions{
       .user = words.user, .number = static_cast<std::uint32_t>(number), .yes = words.yes};
+}
+
+Result<Verb> seek_options(const ConsumerArguments& words, ListFormat format, TimeUs now) {
+  const std::array positions = {words.from.has_value(), words.since.has_value(),
+                                words.lines.has_value(), words.cursor_file.has_value()};
+  if (std::ranges::count(positions, true) != 1) {
+    return fail(Errc::kInvalidArgument,
+                "seek needs one position: --from (start, end, a time or an offset), --since, -n "
+                "or --cursor-file");
+  }
+  if (words.shard && words.stream.contains('/')) {
+    return fail(Errc::kInvalidArgument, "--shard and STREAM/SHARD both name a shard; use only one");
+  }
+  const std::string place = words.shard ? words.stream + "/" + *words.shard : words.stream;
+  TRY_ASSIGN(name, parse_shard_name(place));
+  // An offset cannot leave out single records, so times are append times.
+  ReadArguments tail;
+  tail.words = {place};
+  tail.is_tail = true;
+  tail.by = "append";
+  tail.from = words.from;
+  tail.since = words.since;
+  tail.lines = words.lines;
+  TRY_ASSIGN(read, resolve(std::move(tail), now));
+  return ConsumersSeekOptions{.seek = {.name = words.name,
+                                       .stream = name.stream,
+                                       .shard = name.shard,
+                                       .dry_run = words.dry_run},
+                              .to = read.start,
+                              .cursor_file = words.cursor_file,
+                              .format = format};
 }
 
 }  // namespace
@@ -216,6 +252,46 @@ Result<Verb> BackupArguments::verb(const CLI::App& backup) const {
     options.keep = duration;
   }
   return options;
+}
+
+void ConsumerArguments::declare(CLI::App& app) {
+  CLI::App* consumers =
+      app.add_subcommand("consumers", "List, describe, move, delete Kafka consumer groups");
+  consumers->require_subcommand(1);
+  consumers->footer(help::kConsumers);
+  CLI::App* list = consumers->add_subcommand("ls", "List the consumer groups and their lag");
+  CLI::App* describe =
+      consumers->add_subcommand("describe", "Show the members, and offset and lag of each shard");
+  CLI::App* seek = consumers->add_subcommand("seek", "Set where a consumer group continues");
+  CLI::App* remove = consumers->add_subcommand("delete", "Delete a consumer group and its offsets");
+  for (CLI::App* verb : {describe, seek, remove}) {
+    verb->add_option("NAME", name, "The consumer group: the group.id of its clients")->required();
+  }
+  seek->add_option("STREAM", stream, "The stream, or STREAM/SHARD")->required();
+  seek->add_option("--from", from, "Continue at start, end, a time, or an offset (STREAM/SHARD)");
+  seek->add_option("-S,--since", since, "Continue with the records appended from this time on");
+  seek->add_option("-n,--lines", lines, "Continue with the last N records of each shard");
+  seek->add_option("--cursor-file", cursor_file, "Continue after the cursor in this file");
+  seek->add_option("--shard", shard, "Only this shard; the same as STREAM/SHARD");
+  seek->add_flag("--dry-run", dry_run, "Only show the old and new offsets");
+  seek->footer(help::kConsumersSeek);
+  for (CLI::App* verb : {list, describe, seek}) {
+    verb->add_option("-o,--output", output, "table or json [table]");
+  }
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+  remove->add_flag("--dry-run", dry_run, "Only show what would be deleted");
+  remove->footer(help::kConsumersDelete);
+}
+
+Result<Verb> ConsumerArguments::verb(const CLI::App& consumers, TimeUs now) const {
+  TRY_ASSIGN(format, parse_list_format(output));
+  const std::string& action = consumers.get_subcommands().front()->get_name();
+  if (action == "ls") return ConsumersListOptions{.format = format};
+  if (name.empty()) return fail(Errc::kInvalidArgument, "NAME must not be empty");
+  if (action == "seek") return seek_options(*this, format, now);
+  if (action == "delete")
+    return ConsumersDeleteOptions{.name = name, .yes = yes, .dry_run = dry_run};
+  return ConsumersDescribeOptions{.name = name, .format = format};
 }
 
 }  // namespace lignum::cli

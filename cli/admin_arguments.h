@@ -1,6 +1,6 @@
 #pragma once
 
-// The arguments of the verbs for users, logins and backups.
+// The arguments of the verbs for users, logins, backups and consumer groups.
 
 #include <optional>
 #include <string>
@@ -8,6 +8,7 @@
 
 #include "cli/options.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
 class App;
@@ -22,7 +23,7 @@ namespace lignum::cli {
 struct UserArguments {
   std::string user;
   bool admin = false;
-  std::vector<std::string> read, write, manage;
+  std::vector<std::string> read, write, manage, group;
   std::vector<std::string> revoked;
   std::optional<std::string> write_rate, read_rate;
   std::string key;
@@ -55,6 +56,25 @@ struct BackupArguments {
   void declare(CLI::App& app);
   // Returns the options after `app` has parsed `backup`.
   [[nodiscard]] Result<Verb> verb(const CLI::App& backup) const;
+};
+
+// The arguments of `logctl consumers ...`.
+
+// Holds the arguments of one command line between declare() and verb().
+struct ConsumerArguments {
+  std::string name;
+  std::string stream;  // or STREAM/SHARD
+  std::optional<std::string> shard;
+  // The positions of `logctl tail`.
+  std::optional<std::string> from, since, lines, cursor_file;
+  std::string output = "table";
+  bool yes = false;
+  bool dry_run = false;
+
+  // Adds the verb to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the options after `app` has parsed `consumers`. Relative times count from `now`.
+  [[nodiscard]] Result<Verb> verb(const CLI::App& consumers, TimeUs now) const;
 };
 
 }  // namespace lignum::cli

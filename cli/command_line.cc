@@ -68,6 +68,7 @@ struct Words {
   CompletionOptions completion;
   CompleteOptions complete;
   ContextOptions context_options;
+  ConsumerArguments consumers;
   UserArguments users;
   BackupArguments backup;
   BenchCommand bench;
@@ -220,6 +221,7 @@ void declare(CLI::App& app, Words& words) {
   words.tail.declare(app);
   words.count.declare(app);
   declare_streams(app, words);
+  words.consumers.declare(app);
   declare_rest(app, words);
 }
 
@@ -377,6 +379,7 @@ Result<Verb> chosen_verb(const CLI::App& app, const Words& words, TimeUs now) {
     return options;
   }
   if (name == "streams") return streams_verb(verb, words, now);
+  if (name == "consumers") return words.consumers.verb(verb, now);
   if (name == "node") return node_verb(verb, words);
   if (name == "groups") return groups_verb(words);
   if (name == "context") return context_verb(verb, words);

@@ -71,6 +71,7 @@ WordList values_of(const CLI::App& verb, const CLI::Option& flag) {
 NameKind name_of_flag(const CLI::Option& flag) {
   const std::string name = flag.get_lnames().empty() ? "" : flag.get_lnames().front();
   if (name == "context") return NameKind::kContext;
+  if (name == "group") return NameKind::kConsumers;
   const bool of_stream = name == "stream" || name == "read" || name == "write" || name == "manage";
   return of_stream ? NameKind::kStream : NameKind::kNone;
 }
@@ -104,8 +105,9 @@ NameKind name_at_end(const CLI::App& app, const WordList& words) {
   const std::string verb =
       (above == nullptr || above == &app ? "" : above->get_name() + " ") + place.verb->get_name();
   if (verb == "follow" && is_file) return NameKind::kNone;
+  if (verb == "consumers seek" && words[words.size() - 2] != "seek") return NameKind::kStream;
   using Row = std::pair<std::string_view, NameKind>;
-  static constexpr std::array<Row, 18> kVerbs = {{{"append", NameKind::kStream},
+  static constexpr std::array<Row, 21> kVerbs = {{{"append", NameKind::kStream},
                                                   {"follow", NameKind::kStream},
                                                   {"read", NameKind::kStream},
                                                   {"tail", NameKind::kStream},
@@ -114,6 +116,9 @@ NameKind name_at_end(const CLI::App& app, const WordList& words) {
                                                   {"streams set", NameKind::kStream},
                                                   {"streams trim", NameKind::kStream},
                                                   {"streams delete", NameKind::kStream},
+                                                  {"consumers describe", NameKind::kConsumers},
+                                                  {"consumers seek", NameKind::kConsumers},
+                                                  {"consumers delete", NameKind::kConsumers},
                                                   {"users set", NameKind::kUser},
                                                   {"users rm", NameKind::kUser},
                                                   {"key add", NameKind::kUser},

@@ -21,7 +21,7 @@ namespace lignum::cli {
 [[nodiscard]] std::vector<std::string> words_at_end(const CLI::App& app,
                                                     const std::vector<std::string>& words);
 // What the last word may be the name of.
-enum class NameKind : std::uint8_t { kNone, kStream, kUser, kContext };
+enum class NameKind : std::uint8_t { kNone, kStream, kUser, kContext, kConsumers };
 [[nodiscard]] NameKind name_at_end(const CLI::App& app, const std::vector<std::string>& words);
 
 // Returns the script for bash, zsh or fish; kInvalidArgument for another shell. The script calls

@@ -162,6 +162,36 @@ terminal, --yes is needed.
 Example:
   logctl streams delete app --yes)";
 
+inline constexpr const char* kConsumers = R"(
+Kafka clients with the same group.id are a consumer group. They share the shards of their streams,
+and commit how far they have read.
+LAG counts the records after the committed offsets; LAG TIME is the age of the oldest one.
+'-' means that nothing was committed, '+' that some shards with records have no commit, and '?' that
+a shard cannot be asked (exit code 5, or 4 without a right on its stream).
+
+Examples:
+  logctl consumers ls
+  logctl consumers describe billing
+  logctl consumers seek billing orders --since 2h   # reads the last two hours again
+  logctl consumers delete billing)";
+
+inline constexpr const char* kConsumersSeek = R"(
+Sets the committed offsets, and prints the old and new ones. Stop all members first. A consumer
+group that does not exist is created. Times are append times, written as for 'logctl tail'.
+
+Examples:
+  logctl consumers seek billing orders --from start
+  logctl consumers seek billing orders --from end            # skips all records
+  logctl consumers seek billing orders --since 'yesterday 18:00' --dry-run
+  logctl consumers seek billing orders/2 --from 1042         # an offset in shard 2)";
+
+inline constexpr const char* kConsumersDelete = R"(
+Deletes the committed offsets for good; the records stay. Stop all members first. Asks for the name.
+If standard input is not a terminal, --yes is needed.
+
+Example:
+  logctl consumers delete billing --yes)";
+
 inline constexpr const char* kStat = R"(
 Examples:
   logctl stat
@@ -241,7 +271,8 @@ A right holds for the names, or beginnings of names, that you write. The streams
 Examples:
   logctl users add bob --read '*'
   logctl users add shop --write 'shop-*' --read shop-orders,shop-users
-  logctl users add billing --read shop-orders > billing.login)";
+  logctl users add billing --read shop-orders > billing.login
+  logctl users add audit --read 'shop-*' --group 'audit-*'   # a Kafka consumer)";
 
 inline constexpr const char* kUsersSet = R"(
 Changes only what you write: rights are added, --revoke takes one away. Open connections notice it

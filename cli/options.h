@@ -151,6 +151,25 @@ struct StreamsDeleteOptions {
   bool yes = false;
   bool dry_run = false;
 };
+struct ConsumersListOptions {
+  ListFormat format = ListFormat::kTable;
+};
+struct ConsumersDescribeOptions {
+  std::string name;
+  ListFormat format = ListFormat::kTable;
+};
+struct ConsumersSeekOptions {
+  ConsumerSeek seek;
+  // Used if there is no cursor file.
+  TailStart to;
+  std::optional<std::string> cursor_file;
+  ListFormat format = ListFormat::kTable;
+};
+struct ConsumersDeleteOptions {
+  std::string name;
+  bool yes = false;
+  bool dry_run = false;
+};
 struct StatOptions {
   ListFormat format = ListFormat::kTable;
 };
@@ -272,7 +291,8 @@ using Verb =
                  UsersAddOptions, UsersSetOptions, UsersListOptions, UsersRemoveOptions,
                  KeyAddOptions, KeyRemoveOptions, LoginOptions, LogoutOptions, WhoamiOptions,
                  ClusterKeyOptions, BackupCreateOptions, BackupListOptions, BackupVerifyOptions,
-                 BackupRemoveOptions>;
+                 BackupRemoveOptions, ConsumersListOptions, ConsumersDescribeOptions,
+                 ConsumersSeekOptions, ConsumersDeleteOptions>;
 
 struct CommandLine {
   GlobalOptions global;

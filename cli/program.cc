@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cctype>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -164,41 +165,46 @@ struct Overloaded : Ts... {
 
 Outcome run_verb(Session& session, const Verb& verb) {
   return std::visit(
-      Overloaded{[&](const AppendOptions& o) { return run_append(session, o); },
-                 [&](const FollowOptions& o) { return run_follow(session, o); },
-                 [&](const ReadOptions& o) { return run_read(session, o); },
-                 [&](const CountOptions& o) { return run_count(session, o); },
-                 [&](const StreamsCreateOptions& o) { return run_streams_create(session, o); },
-                 [&](const StreamsListOptions& o) { return run_streams_list(session, o); },
-                 [&](const StreamsDescribeOptions& o) { return run_streams_describe(session, o); },
-                 [&](const StreamsSetOptions& o) { return run_streams_set(session, o); },
-                 [&](const StreamsTrimOptions& o) { return run_streams_trim(session, o); },
-                 [&](const StreamsDeleteOptions& o) { return run_streams_delete(session, o); },
-                 [&](const StatOptions& o) { return run_stat(session, o); },
-                 [&](const ClusterStatusOptions& o) { return run_cluster_status(session, o); },
-                 [&](const ClusterWatchOptions& o) { return run_cluster_watch(session, o); },
-                 [&](const ClusterVerifyOptions& o) { return run_cluster_verify(session, o); },
-                 [&](const NodeChangeOptions& o) { return run_node_change(session, o); },
-                 [&](const GroupsAddOptions& o) { return run_groups_add(session, o); },
-                 [&](const UsersAddOptions& o) { return run_users_add(session, o); },
-                 [&](const UsersSetOptions& o) { return run_users_set(session, o); },
-                 [&](const UsersListOptions& o) { return run_users_list(session, o); },
-                 [&](const UsersRemoveOptions& o) { return run_users_remove(session, o); },
-                 [&](const KeyAddOptions& o) { return run_key_add(session, o); },
-                 [&](const KeyRemoveOptions& o) { return run_key_remove(session, o); },
-                 [&](const WhoamiOptions& o) { return run_whoami(session, o); },
-                 [&](const LogLevelOptions& o) { return run_log_level(session, o); },
-                 [&](const BenchAppendOptions& o) {
-                   return run_bench_append(session.client, session.terminal,
-                                           session.global.access.endpoints.front(), o,
-                                           session.interrupted);
-                 },
-                 [&](const BenchReadOptions& o) {
-                   return run_bench_read(session.client, session.terminal, o, session.interrupted);
-                 },
-                 [&](const auto&) -> Outcome {
-                   return fail(Errc::kInternal, "this verb needs no server");
-                 }},
+      Overloaded{
+          [&](const AppendOptions& o) { return run_append(session, o); },
+          [&](const FollowOptions& o) { return run_follow(session, o); },
+          [&](const ReadOptions& o) { return run_read(session, o); },
+          [&](const CountOptions& o) { return run_count(session, o); },
+          [&](const StreamsCreateOptions& o) { return run_streams_create(session, o); },
+          [&](const StreamsListOptions& o) { return run_streams_list(session, o); },
+          [&](const StreamsDescribeOptions& o) { return run_streams_describe(session, o); },
+          [&](const StreamsSetOptions& o) { return run_streams_set(session, o); },
+          [&](const StreamsTrimOptions& o) { return run_streams_trim(session, o); },
+          [&](const StreamsDeleteOptions& o) { return run_streams_delete(session, o); },
+          [&](const ConsumersListOptions& o) { return run_consumers_list(session, o); },
+          [&](const ConsumersDescribeOptions& o) { return run_consumers_describe(session, o); },
+          [&](const ConsumersSeekOptions& o) { return run_consumers_seek(session, o); },
+          [&](const ConsumersDeleteOptions& o) { return run_consumers_delete(session, o); },
+          [&](const StatOptions& o) { return run_stat(session, o); },
+          [&](const ClusterStatusOptions& o) { return run_cluster_status(session, o); },
+          [&](const ClusterWatchOptions& o) { return run_cluster_watch(session, o); },
+          [&](const ClusterVerifyOptions& o) { return run_cluster_verify(session, o); },
+          [&](const NodeChangeOptions& o) { return run_node_change(session, o); },
+          [&](const GroupsAddOptions& o) { return run_groups_add(session, o); },
+          [&](const UsersAddOptions& o) { return run_users_add(session, o); },
+          [&](const UsersSetOptions& o) { return run_users_set(session, o); },
+          [&](const UsersListOptions& o) { return run_users_list(session, o); },
+          [&](const UsersRemoveOptions& o) { return run_users_remove(session, o); },
+          [&](const KeyAddOptions& o) { return run_key_add(session, o); },
+          [&](const KeyRemoveOptions& o) { return run_key_remove(session, o); },
+          [&](const WhoamiOptions& o) { return run_whoami(session, o); },
+          [&](const LogLevelOptions& o) { return run_log_level(session, o); },
+          [&](const BenchAppendOptions& o) {
+            return run_bench_append(session.client, session.terminal,
+                                    session.global.access.endpoints.front(), o,
+                                    session.interrupted);
+          },
+          [&](const BenchReadOptions& o) {
+            return run_bench_read(session.client, session.terminal, o, session.interrupted);
+          },
+          [&](const auto&) -> Outcome {
+            return fail(Errc::kInternal, "this verb needs no server");
+          }},
       verb);
 }
 
@@ -226,6 +232,13 @@ std::optional<std::string> contexts_file() {
                       .home = environment("HOME")});
 }
 
+// Clients choose the names of consumer groups, and bash inserts a completion without quotes.
+bool is_plain_word(std::string_view name) {
+  return std::ranges::all_of(name, [](unsigned char letter) {
+    return std::isalnum(letter) != 0 || letter == '.' || letter == '_' || letter == '-';
+  });
+}
+
 // The names that exist. None if no server answers soon enough.
 std::vector<std::string> known_names(NameKind kind, const ClusterAccess& access) {
   std::vector<std::string> names;
@@ -244,6 +257,13 @@ std::vector<std::string> known_names(NameKind kind, const ClusterAccess& access)
   if (kind == NameKind::kUser) {
     for (const User& user : (*client)->list_users().value_or(std::vector<User>())) {
       names.push_back(user.name);
+    }
+    return names;
+  }
+  if (kind == NameKind::kConsumers) {
+    for (const ConsumerGroup& group :
+         (*client)->list_consumers({}).value_or(std::vector<ConsumerGroup>())) {
+      if (is_plain_word(group.name)) names.push_back(group.name);
     }
     return names;
   }

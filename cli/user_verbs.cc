@@ -64,7 +64,7 @@ void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& ru
   std::vector<std::string> names;
   for (const StreamDescription& stream : *streams) names.push_back(stream.name);
   for (const AccessRule& rule : rules) {
-    const bool of_streams = rule.right != "admin";
+    const bool of_streams = rule.right != "admin" && rule.right != "group";
     const bool known =
         std::ranges::any_of(names, [&](const auto& name) { return covers(rule, name); });
     if (!of_streams || known || rule.names == "*") continue;

@@ -32,6 +32,11 @@ using Outcome = Result<ExitCode>;
 [[nodiscard]] Outcome run_streams_set(Session& session, const StreamsSetOptions& options);
 [[nodiscard]] Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options);
 [[nodiscard]] Outcome run_streams_delete(Session& session, const StreamsDeleteOptions& options);
+[[nodiscard]] Outcome run_consumers_list(Session& session, const ConsumersListOptions& options);
+[[nodiscard]] Outcome run_consumers_describe(Session& session,
+                                             const ConsumersDescribeOptions& options);
+[[nodiscard]] Outcome run_consumers_seek(Session& session, const ConsumersSeekOptions& options);
+[[nodiscard]] Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& options);
 [[nodiscard]] Outcome run_stat(Session& session, const StatOptions& options);
 [[nodiscard]] Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options);
 [[nodiscard]] Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options);

@@ -25,7 +25,7 @@ function(lignum_schema_library name)
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf-lite)
 endfunction()
 
-lignum_schema_library(lignum_wire_schema access client cluster counts)
+lignum_schema_library(lignum_wire_schema access client cluster consumers counts)
 lignum_schema_library(lignum_peer_schema peer)
 
 # Who is who: keys, and encrypted connections.
@@ -40,6 +40,7 @@ lignum_library(lignum_tls
 
 lignum_library(lignum_wire
   SOURCES
+    wire/buffers.cc
     wire/door.cc
     wire/message.cc
     wire/rpc_session.cc
@@ -90,6 +91,7 @@ lignum_library(lignum_client
     client/call.cc
     client/client.cc
     client/client_access.cc
+    client/client_consumers.cc
     client/client_convert.cc
     client/client_core.cc
     client/client_shell.cc
@@ -220,7 +222,8 @@ foreach(header client/client logger/logger logger/spdlog_sink)
 ")
   install(FILES ${PROJECT_BINARY_DIR}/${name}.h DESTINATION include/lignum COMPONENT client)
 endforeach()
-install(FILES client/client.h DESTINATION include/lignum/net/client COMPONENT client)
+install(FILES client/administration.h client/client.h
+  DESTINATION include/lignum/net/client COMPONENT client)
 install(FILES logger/log_field.h logger/logger.h logger/spdlog_sink.h
   DESTINATION include/lignum/net/logger COMPONENT client)
 install(FILES ${PROJECT_SOURCE_DIR}/raft/base/error.h ${PROJECT_SOURCE_DIR}/raft/base/payload.h

@@ -14,6 +14,7 @@ lignum_library(lignum_state
     meta/user_book.cc
     shard/admission.cc
     shard/append_ages.cc
+    shard/consumer_table.cc
     shard/producer_table.cc
     shard/retention.cc
     shard/shard_records.cc
@@ -24,6 +25,8 @@ lignum_library(lignum_group
   SOURCES
     base/halted.cc
     base/waiters.cc
+    consumers/coordinator.cc
+    consumers/membership.cc
     group/data_directory.cc
     group/data_group.cc
     group/data_group_shards.cc
@@ -80,6 +83,7 @@ lignum_library(lignum_service
     service/append.cc
     service/call.cc
     service/cluster.cc
+    service/consumers.cc
     service/dispatch.cc
     service/node.cc
     service/rates.cc
@@ -88,6 +92,22 @@ lignum_library(lignum_service
     service/streams.cc
     service/users.cc
   PUBLIC lignum_group lignum_search lignum_wire_schema)
+
+# Serves Kafka clients: their messages, and what these mean to the services.
+lignum_library(lignum_kafka
+  SOURCES
+    kafka/apis.cc
+    kafka/consumers.cc
+    kafka/exchange.cc
+    kafka/fetch.cc
+    kafka/kafka_session.cc
+    kafka/login.cc
+    kafka/metadata.cc
+    kafka/produce.cc
+    kafka/protocol/codec.cc
+    kafka/topics.cc
+  PUBLIC lignum_service lignum_wire
+  PRIVATE lignum_client lignum_options)
 
 # Requests and replies of other log systems, for the HTTP interface.
 lignum_library(lignum_http_formats
@@ -173,11 +193,12 @@ lignum_library(lignum_edges
   SOURCES
     process/access_log.cc
     settings/command_line.cc
+    process/inner_client.cc
     process/lane_ports.cc
     process/logging.cc
     process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads
-  PRIVATE lignum_client CLI11::CLI11 tomlplusplus::tomlplusplus)
+  PRIVATE lignum_client lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
 
 # The data directory of a new cluster from a backup.
 lignum_library(lignum_restore
@@ -191,6 +212,7 @@ lignum_library(lignum_app
     app.cc
     backup/backup_schedule.cc
     backup/restore_command.cc
+    front_ends.cc
     process/credentials.cc
     start_steps.cc
     process/supervisor.cc
@@ -198,7 +220,7 @@ lignum_library(lignum_app
     process/resources.cc
     service_handler.cc
   PUBLIC lignum_edges lignum_service
-  PRIVATE lignum_backup_edges lignum_http lignum_peers lignum_restore lignum_rpc lignum_text)
+  PRIVATE lignum_backup_edges lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc lignum_text)
 
 add_executable(logd main.cc)
 target_link_libraries(logd PRIVATE lignum_app)

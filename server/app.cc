@@ -27,7 +27,6 @@
 #include "net/rpc/lanes.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
-#include "net/tls/login.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -36,6 +35,7 @@
 #include "server/access/access_table.h"
 #include "server/backup/backup_schedule.h"
 #include "server/base/ports.h"
+#include "server/front_ends.h"
 #include "server/group/group_files.h"
 #include "server/group/group_host.h"
 #include "server/group/group_seat.h"
@@ -43,7 +43,6 @@
 #include "server/http/http_service.h"
 #include "server/peer/cluster_links.h"
 #include "server/peer/join.h"
-#include "server/process/access_log.h"
 #include "server/process/credentials.h"
 #include "server/process/lane_ports.h"
 #include "server/process/latencies.h"
@@ -53,7 +52,6 @@
 #include "server/process/work_pool.h"
 #include "server/service/dispatch.h"
 #include "server/service/node.h"
-#include "server/service_handler.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "server/start_steps.h"
@@ -129,8 +127,7 @@ class App::Impl {
   std::unique_ptr<ClusterLinks> links_;
   BootReport report_;
   std::unique_ptr<ServiceContext> services_;
-  std::unique_ptr<AccessLog> access_log_;
-  std::unique_ptr<ServiceHandler> handler_;
+  std::unique_ptr<FrontEnds> front_ends_;
   std::unique_ptr<net::RpcServer> server_;
   std::unique_ptr<http::HttpService> http_;
   std::unique_ptr<BackupSchedule> backups_;
@@ -280,16 +277,17 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .facts = node_facts(),
                      .address_of = [this](NodeId node) { return links_->address_of(node); },
                      .access = access_policy(settings_.options)});
-  access_log_ =
-      std::make_unique<AccessLog>(logging_, [this](const net::Login& login) -> AccessLog::Holder {
-        const auto users = host_->router().users();
-        const User* const user = find_user(*users, login);
-        if (user == nullptr) return {.user = login.user};
-        return {.user = user->name, .key = find_key(*user, login)->number};
-      });
-  handler_ = std::make_unique<ServiceHandler>(*services_, *access_log_, latencies_);
-  server_ = std::make_unique<net::RpcServer>(options, lanes_->contexts(), *handler_);
+  front_ends_ = std::make_unique<FrontEnds>(
+      FrontEnds::Parts{.node = *services_,
+                       .logging = logging_,
+                       .latencies = latencies_,
+                       .is_alive = [this](NodeId node) { return links_->is_alive(node); },
+                       .defaults = stream_defaults(settings_.options),
+                       .cluster_id = host_->identity().cluster.text()});
+  front_ends_->serve_kafka(options);
+  server_ = std::make_unique<net::RpcServer>(options, lanes_->contexts(), front_ends_->handler());
   TRY(server_->bind());
+  front_ends_->set_endpoint(bound_address());
   const std::vector<boost::asio::io_context*> lanes = lanes_->contexts();
   links_ = std::make_unique<ClusterLinks>(ClusterLinks::Parts{
       .host = *host_,
@@ -321,7 +319,7 @@ Result<void> App::Impl::start_groups() {
   listening_ = needs_others;
   serving->get_future().wait();
   serving_ = true;
-  handler_->open();
+  front_ends_->handler().open();
   return {};
 }
 
@@ -367,11 +365,11 @@ Result<void> App::Impl::open_http() {
                .bodies_bytes_max = resources_->memory().messages,
                .tls = keys_.server().get(),
                .plain_text = is_loopback(address->host) || settings_.options.insecure},
-      .endpoint = bound_address(),
+      .clients = front_ends_->clients(),
       .node = *services_,
       .latencies = latencies_,
       .strangers = strangers_,
-      .log = *access_log_});
+      .log = front_ends_->access_log()});
   const auto started = http_->start();
   if (started) return {};
   http_.reset();
@@ -432,6 +430,7 @@ bool App::Impl::stop() {
   port_file_.remove();
   if (backups_) backups_->stop();
   http_.reset();
+  if (front_ends_) front_ends_->cancel_clients();
   if (server_) {
     sd_notify("STOPPING=1");
     server_->drain();
@@ -452,6 +451,7 @@ bool App::Impl::stop() {
     in_time = server_->wait_closed(left()) && in_time;
   }
   if (lanes_) lanes_->stop();
+  if (front_ends_) front_ends_->close_clients();
   flush_pool_.reset();
   read_pool_.reset();
   background_pool_.reset();

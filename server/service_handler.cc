@@ -9,6 +9,7 @@
 
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/consumers.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/error.h"
@@ -55,6 +56,12 @@ Deed deed_of(const wire::UsersRequest& users) {
                   users.remove_key().user()};
 }
 
+Deed deed_of(const wire::ConsumersRequest& consumers) {
+  if (consumers.has_set_offsets()) return {.action = "seek consumers", .name = consumers.name()};
+  if (consumers.has_forget()) return {.action = "delete consumers", .name = consumers.name()};
+  return {.action = "list consumers", .name = consumers.name(), .changes = false};
+}
+
 Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
   const auto stream = [&] {
@@ -86,6 +93,8 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
       return {.action = "join", .name = request.join().address()};
     case Body::kUsers:
       return deed_of(request.users());
+    case Body::kConsumers:
+      return deed_of(request.consumers());
     case Body::kAppend:
     case Body::kRead:
     case Body::kOffsets:
@@ -153,37 +162,41 @@ void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply)
 
 void ServiceHandler::handle(const net::RequestContext& context, wire::Request request,
                             Payload payload, net::Reply reply) {
-  if (!open_) {
-    return reply(failure(Error(Errc::kUnavailable, "the node is starting; retry")).response, {});
-  }
-  const Caller caller = caller_of(context, request.acts_for());
+  Caller caller = caller_of(context, request.acts_for());
+  serve({.request = std::move(request),
+         .payload = std::move(payload),
+         .caller = std::move(caller),
+         .closed = context.closed},
+        [reply = std::move(reply)](Answer answer) mutable {
+          reply(std::move(answer.response), std::move(answer.payload));
+        });
+}
+
+void ServiceHandler::serve(Call call, Respond respond) {
+  if (!open_) return respond(failure(Error(Errc::kUnavailable, "the node is starting; retry")));
+  const wire::Request& request = call.request;
   const std::int64_t append_from = request.has_append() ? context_.router.now().monotonic_us : 0;
   // There are too many appends and reads to prepare what only a refusal needs.
   const std::uint64_t stream = request.append().stream() + request.read().stream();
   Deed deed{.action = {}, .changes = false};
   if (stream == 0) deed = deed_of(request, *context_.router.table());
-  dispatch(context_,
-           {.request = std::move(request),
-            .payload = std::move(payload),
-            .deadline_monotonic_us = 0,
-            .caller = caller,
-            .closed = context.closed},
-           [this, deed = std::move(deed), caller, append_from, stream,
-            reply = std::move(reply)](Answer answer) mutable {
-             if (append_from != 0) {
-               latencies_.append.add(context_.router.now().monotonic_us - append_from);
-               if (answer.response.has_failure()) ++latencies_.failed_appends;
-             }
-             const bool refused = is_refusal(answer.response);
-             if ((refused || deed.changes) && !caller.acts_for_others) {
-               if (stream != 0) deed = deed_of_stream(stream, append_from != 0);
-               log_.note(caller, {.action = deed.action,
-                                  .name = deed.name,
-                                  .failure = answer.response.failure().message(),
-                                  .refused = refused});
-             }
-             reply(std::move(answer.response), std::move(answer.payload));
-           });
+  Respond noted = [this, deed = std::move(deed), caller = call.caller, append_from, stream,
+                   respond = std::move(respond)](Answer answer) mutable {
+    if (append_from != 0) {
+      latencies_.append.add(context_.router.now().monotonic_us - append_from);
+      if (answer.response.has_failure()) ++latencies_.failed_appends;
+    }
+    const bool refused = is_refusal(answer.response);
+    if ((refused || deed.changes) && !caller.acts_for_others) {
+      if (stream != 0) deed = deed_of_stream(stream, append_from != 0);
+      log_.note(caller, {.action = deed.action,
+                         .name = deed.name,
+                         .failure = answer.response.failure().message(),
+                         .refused = refused});
+    }
+    respond(std::move(answer));
+  };
+  dispatch(context_, std::move(call), std::move(noted));
 }
 
 }  // namespace lignum::server

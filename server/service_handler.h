@@ -10,6 +10,7 @@
 #include "raft/base/payload.h"
 #include "server/process/access_log.h"
 #include "server/process/latencies.h"
+#include "server/service/call.h"
 #include "server/service/dispatch.h"
 
 namespace lignum::server {
@@ -27,6 +28,9 @@ class ServiceHandler final : public net::RequestHandler {
   void greet(const net::RequestContext& context, net::Reply reply) override;
   void handle(const net::RequestContext& context, wire::Request request, Payload payload,
               net::Reply reply) override;
+  // handle(), for a request that another front end has made.
+  void serve(Call call, Respond respond);
+  [[nodiscard]] bool is_open() const { return open_; }
 
   // What a request does, for the log.
   struct Deed {

@@ -2,7 +2,7 @@
 if(NOT LIGNUM_SANITIZE AND NOT LIGNUM_COVERAGE)
   set(on_sources tidy)
 endif()
-foreach(floor raft conformance support script storage net server http cli jepsen sim cluster ${on_sources} fuzz)
+foreach(floor raft conformance support script storage net server http kafka cli jepsen sim cluster ${on_sources} fuzz)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${floor}/CMakeLists.txt)
     add_subdirectory(${floor})
   endif()

@@ -46,7 +46,6 @@ constexpr std::size_t kOffsetDeltaAt = kBatchHeaderBytes + 3;
 
 std::vector<std::byte> sound_batch(Codec codec) {
   static constexpr std::array<char, 400> kText{};
-  // Of one byte, so that the header's text stands where it is looked for.
   const std::array headers = {level_header(Level::kTrace)};
   BatchBuilder builder;
   CHECK(
@@ -64,14 +63,6 @@ void sign(std::vector<std::byte>& batch) {
   store_be<std::uint32_t>(batch, kLengthAt,
                           static_cast<std::uint32_t>(batch.size() - kLengthCoversFrom));
   store_be<std::uint32_t>(batch, kCrcAt, crc32c(Bytes(batch).subspan(kBatchHashedFrom)));
-}
-
-void spoil_level(std::vector<std::byte>& batch, std::byte by) {
-  const auto name = std::as_bytes(std::span(kLevelHeader));
-  const auto found = std::ranges::search(batch, name);
-  CHECK(!found.empty());
-  // The length of the value stands between them.
-  *(found.end() + 1) = by;
 }
 
 void spoil(std::vector<std::byte>& batch, std::uint64_t way, Random& random) {
@@ -99,23 +90,20 @@ void spoil(std::vector<std::byte>& batch, std::uint64_t way, Random& random) {
     case 7:
       return store_be<std::uint32_t>(batch, kRecordCountAt, random.chance(1, 2) ? 0 : 0x80000000U);
     case 8:
-      // Nobody; nobody, with a sequence; somebody without one.
-      if (random.chance(1, 3)) return store_be<std::uint32_t>(batch, kBaseSequenceAt, 5);
+      // Somebody without a sequence; an id that nobody has.
       if (random.chance(1, 2)) {
         store_be<std::uint16_t>(batch, kProducerEpochAt, 0);
         return store_be<std::uint64_t>(batch, kProducerIdAt, 7);
       }
       return store_be<std::uint64_t>(batch, kProducerIdAt, std::uint64_t{0} - 2);
     case 9:
-      return store_be<std::uint16_t>(batch, kProducerEpochAt, 3);
+      // Somebody without an epoch.
+      store_be<std::uint32_t>(batch, kBaseSequenceAt, 0);
+      return store_be<std::uint64_t>(batch, kProducerIdAt, 7);
     case 10:
-      return spoil_level(batch, std::byte{'x'});
-    case 11:
-      return spoil_level(batch, std::byte{'0'});
-    case 12:
       batch[kOffsetDeltaAt] = std::byte{2};
       return;
-    case 13:
+    case 11:
       batch[kBatchHeaderBytes] = std::byte{0x7E};
       return;
     default:
@@ -123,7 +111,7 @@ void spoil(std::vector<std::byte>& batch, std::uint64_t way, Random& random) {
   }
 }
 
-constexpr std::uint64_t kWays = 15;
+constexpr std::uint64_t kWays = 13;
 
 // Another batch of one record, whose bytes are these.
 std::vector<std::byte> with_records(Bytes records, Codec codec) {
@@ -172,12 +160,8 @@ std::vector<std::byte> header_bytes(std::string_view name, std::string_view valu
 // One record that is not what the format says.
 std::vector<std::byte> broken_record(Random& random) {
   std::vector<std::byte> header = header_bytes("trace", "7");
-  constexpr std::array<std::string_view, 6> kNoLevels = {"", "25", "1x", "999", "-1", "300"};
-  switch (random.below(11)) {
-    case 9:
-      header = header_bytes(kLevelHeader, kNoLevels.at(random.below(kNoLevels.size())));
-      return with_records(encode({.header_count = 1, .headers = header}), Codec::kNone);
-    case 10:
+  switch (random.below(9)) {
+    case 2:
       // A length below that of nothing.
       header[0] = std::byte{3};
       return with_records(encode({.header_count = 1, .headers = header}), Codec::kNone);
@@ -186,12 +170,6 @@ std::vector<std::byte> broken_record(Random& random) {
       return with_records(encode({.header_count = 1, .headers = header}), Codec::kNone);
     case 1:
       return with_records(encode({.header_count = 0, .headers = header}), Codec::kNone);
-    case 2: {
-      header = header_bytes(kLevelHeader, "9");
-      const std::vector<std::byte> again = header;
-      header.insert(header.end(), again.begin(), again.end());
-      return with_records(encode({.header_count = 2, .headers = header}), Codec::kNone);
-    }
     case 3: {
       auto batch = with_records(encode({.timestamp_delta = 1}), Codec::kNone);
       store_be<std::uint64_t>(batch, kBaseTimestampAt, std::numeric_limits<std::int64_t>::max());

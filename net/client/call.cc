@@ -27,6 +27,8 @@ bool changes_something(const wire::Request& request) {
     case wire::Request::kAddGroups:
     case wire::Request::kUsers:
       return true;
+    case wire::Request::kConsumers:
+      return request.consumers().has_set_offsets() || request.consumers().has_forget();
     // A producer id or a node number that nobody uses changes nothing.
     case wire::Request::kInitProducer:
     case wire::Request::kJoin:
@@ -52,10 +54,10 @@ bool changes_something(const wire::Request& request) {
 
 std::optional<GroupId> group_of(const wire::Request& request) {
   if (request.has_read_group()) return GroupId(request.read_group().group());
-  const bool for_meta = request.has_create_stream() || request.has_change_stream() ||
-                        request.has_delete_stream() || request.has_init_producer() ||
-                        request.has_join() || request.has_remove_node() ||
-                        request.has_drain_node() || request.has_add_groups();
+  const bool for_meta =
+      request.has_create_stream() || request.has_change_stream() || request.has_delete_stream() ||
+      request.has_init_producer() || request.has_join() || request.has_remove_node() ||
+      request.has_drain_node() || request.has_add_groups() || request.consumers().find().create();
   return for_meta ? std::optional(kMetaGroup) : std::nullopt;
 }
 

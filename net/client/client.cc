@@ -200,24 +200,26 @@ std::future<CallResult> ClientShell::begin_to_ask(wire::Request request,
                                                   Payload payload) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   const auto answer = std::make_shared<std::promise<CallResult>>();
-  Call call;
-  call.request = std::move(request);
-  call.payload = std::move(payload);
-  call.shard = shard;
-  call.retry = retry;
-  call.done = [this, answer](CallResult result) {
+  start_call({.request = std::move(request),
+              .payload = std::move(payload),
+              .shard = shard,
+              .retry = retry,
+              .done = [answer](CallResult result) { answer->set_value(std::move(result)); }},
+             options_.request_timeout);
+  return answer->get_future();
+}
+
+void ClientShell::start_call(Call call, std::chrono::microseconds time_limit) {
+  call.done = [this, done = std::move(call.done)](CallResult result) {
     learn_streams(result.response);
-    answer->set_value(std::move(result));
+    done(std::move(result));
   };
-  boost::asio::post(*io_, [this, call = std::move(call)]() mutable {
+  boost::asio::post(*io_, [this, call = std::move(call), time_limit]() mutable {
     const Moment now = moment_now();
-    call.deadline =
-        now +
-        std::chrono::duration_cast<std::chrono::microseconds>(options_.request_timeout).count();
+    call.deadline = now + time_limit.count();
     core_.call(std::move(call), now);
     turn();
   });
-  return answer->get_future();
 }
 
 }  // namespace net

@@ -30,6 +30,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/client/administration.h"  // IWYU pragma: export
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -300,111 +301,6 @@ class Tail {
   virtual void stop() = 0;
 };
 
-struct NodeGroupStat {
-  GroupId group;
-  std::string role;
-  Term term;
-  Index commit, applied, durable, first, last;
-  // The last entry that has arrived of a snapshot. 0 if none is on its way.
-  Index received;
-  // The size of the log, and of the entries that are still needed, as if nothing were packed.
-  std::uint64_t log_bytes = 0, live_bytes = 0;
-  // What the log takes on the disk, and the finders' part of that.
-  std::uint64_t disk_bytes = 0, finder_bytes = 0;
-  std::uint32_t segments = 0, shards = 0;
-  // Segments that still have to get a finder, or to be packed.
-  std::uint32_t waiting_segments = 0;
-  // Node ids of the members that vote, and of those that only receive the log.
-  std::vector<NodeId> voters, learners;
-  std::string damage;
-  // Why the group's log cannot grow now. Empty if it can.
-  std::string trouble;
-};
-
-// What a node has last seen in the place of its backups.
-struct NodeBackupStat {
-  std::string to;
-  std::chrono::milliseconds every{0};
-  // There is a complete backup. `age` counts from its start; without one, from when the node began
-  // to wait for it.
-  bool exists = false;
-  std::chrono::milliseconds age{0};
-  // What the newest backup lacks, what went wrong last on this node, and how far the backup is that
-  // the node is making. Each may be empty.
-  std::string missing, trouble, progress;
-};
-
-struct NodeStat {
-  std::string cluster_id;  // hexadecimal
-  NodeId node;
-  std::string version;
-  std::chrono::milliseconds uptime{0};
-  std::string data_directory;
-  std::uint64_t disk_free_bytes = 0;
-  bool disk_full = false;
-  std::uint64_t resident_bytes = 0;
-  std::chrono::microseconds cpu{0};
-  // How far its wall clock is ahead of those of the other nodes; negative: behind. Empty if it
-  // knows none.
-  std::optional<std::chrono::microseconds> clock_ahead;
-  std::uint32_t connections = 0;
-  // Those of clients without a login.
-  std::uint32_t connections_without_login = 0;
-  // It serves everybody.
-  bool insecure = false;
-  std::uint64_t appended_records = 0, appended_bytes = 0;
-  std::vector<NodeGroupStat> groups;
-  // Empty if the node has no setting backup.to.
-  std::optional<NodeBackupStat> backup{};
-};
-
-struct ClusterMember {
-  NodeId node;
-  // host:port. Empty until the node has reported it.
-  std::string address;
-  // What fails together with it. Empty: nothing was set.
-  std::string zone;
-  // Its replicas are moved to other nodes.
-  bool draining = false;
-};
-
-// A replica that goes from one node to another.
-struct ReplicaMove {
-  GroupId group;
-  NodeId from;
-  NodeId to;
-};
-
-// Allows `right` (read, write, manage or group) on the streams, for `group` on the consumer groups,
-// that `names` describes: one name, or the beginning of names and "*". The right `admin` allows
-// everything and has no names.
-struct AccessRule {
-  std::string right;
-  std::string names;
-  friend bool operator==(const AccessRule&, const AccessRule&) = default;
-};
-
-struct User {
-  std::string name;
-  std::vector<AccessRule> rules;
-  // Bytes per second on each node. 0: no limit.
-  std::uint64_t write_rate = 0, read_rate = 0;
-  struct Key {
-    std::uint32_t number = 0;
-    TimeUs created = 0;
-    TimeUs used = 0;  // last use, to the hour; 0: never
-  };
-  // Set only by list_users().
-  std::vector<Key> keys;
-};
-
-// A key that was just made. Nobody can be shown it again.
-struct NewKey {
-  std::string key;
-  // The public key of the cluster, which login lines contain. Empty if the cluster has none yet.
-  std::string cluster_key;
-};
-
 class Client {
  public:
   using AppendCallback = std::function<void(Result<AppendAck>)>;
@@ -485,6 +381,15 @@ class Client {
   virtual Result<void> remove_user(std::string_view name) = 0;
   virtual Result<NewKey> add_key(std::string_view user) = 0;
   virtual Result<void> remove_key(std::string_view user, std::uint32_t number) = 0;
+  // Returns the consumer groups that this user has a right to, ordered by the bytes of their names.
+  // With a name: only that one, or kNotFound.
+  virtual Result<std::vector<ConsumerGroup>> list_consumers(std::string_view name) = 0;
+  // Sets the offsets from which a consumer group continues, and returns them. Creates the group if
+  // necessary. kLast counts in each shard. kInvalidArgument if the group has members.
+  virtual Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
+                                                             const TailStart& to) = 0;
+  // Deletes a consumer group with its offsets. kInvalidArgument if it has members.
+  virtual Result<void> forget_consumers(std::string_view name) = 0;
   // Returns the previous level.
   virtual Result<std::string> set_log_level(std::string_view level) = 0;
 };

@@ -4,6 +4,7 @@
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -71,6 +72,9 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
   [[nodiscard]] std::future<CallResult> begin_to_ask(wire::Request request,
                                                      std::optional<ShardKey> shard, Retry retry,
                                                      Payload payload) override;
+  // Sends a request and returns at once. `call.done` runs on the client's thread, at the latest
+  // after `time_limit`. It is dropped if the client is closed before the request has begun.
+  void start_call(Call call, std::chrono::microseconds time_limit);
   // tail(), whose requests are for `user`.
   [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(const std::string& user,
                                                        TailOptions options);

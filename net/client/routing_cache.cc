@@ -42,6 +42,8 @@ void RoutingCache::observe(const wire::Response& response) {
     observe_stream(response.create_stream().stream());
   } else if (response.has_describe_stream()) {
     observe_stream(response.describe_stream().stream());
+  } else if (response.has_consumers()) {
+    observe_stream(response.consumers().home());
   }
 }
 

@@ -40,8 +40,9 @@ struct StreamRoute {
 
 // The version of the commands in the logs: it rises when older replicas would not understand one. A
 // node tells its version when it joins and when it says hello; 0: it did not. Raise it together
-// with storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users.
-inline constexpr std::uint32_t kCommandVersion = 2;
+// with storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users; 3: consumer
+// groups.
+inline constexpr std::uint32_t kCommandVersion = 3;
 
 struct NodeRoute {
   ReplicaId replica;

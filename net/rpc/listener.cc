@@ -1,6 +1,8 @@
 #include "net/rpc/listener.h"
 
 #include <fmt/format.h>
+#include <boost/asio/ip/address.hpp>
+#include <boost/asio/ip/address_v6.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -340,8 +342,11 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
     const tcp::endpoint peer = socket.remote_endpoint(error);
     if (error) return;
     // Nobody else can have an address of this machine.
-    const bool local =
-        peer.address().is_loopback() || peer.address() == socket.local_endpoint(error).address();
+    asio::ip::address own = socket.local_endpoint(error).address();
+    const bool local = peer.address().is_loopback() || peer.address() == own;
+    if (own.is_v6() && own.to_v6().is_v4_mapped()) {
+      own = asio::ip::make_address_v4(asio::ip::v4_mapped, own.to_v6());
+    }
     std::string address = peer.address().to_string();
     const bool on_trial =
         shared_->census.admit(address, local) == ConnectionCensus::Admission::kOnTrial;
@@ -353,6 +358,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
     const auto number = static_cast<std::size_t>(std::ranges::find(lanes_, lane) - lanes_.begin());
     ConnectionFacts facts{.connection = ++last_connection_,
                           .peer = fmt::format("{}:{}", address, peer.port()),
+                          .reached_at = own.to_string(),
                           .local = local,
                           .on_trial = on_trial,
                           .lane = number,

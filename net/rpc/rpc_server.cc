@@ -15,6 +15,7 @@
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "raft/base/payload.h"
 
 namespace lignum::net {
 
@@ -31,24 +32,26 @@ std::chrono::milliseconds tick_of(const ServerSession::Options& session) {
 
 // Connections may outlive the server, and need what they share.
 SessionFactory make_plain_sessions(std::shared_ptr<RpcSession::Shared> shared,
-                                   SessionFactory for_nodes) {
-  return [shared = std::move(shared), for_nodes = std::move(for_nodes)](
+                                   const RpcServerOptions& options) {
+  return [shared = std::move(shared), for_nodes = options.for_nodes, for_kafka = options.for_kafka](
              const ConnectionFacts& facts,
-             std::move_only_function<void()> wake) -> std::unique_ptr<Session> {
-    if (!for_nodes) return std::make_unique<RpcSession>(*shared, facts, std::move(wake));
-    // One of the two sessions is made, and takes it.
-    auto once = std::make_shared<std::move_only_function<void()>>(std::move(wake));
-    return std::make_unique<Door>(Door::by_hello(
-        [shared, facts, once] {
-          return std::make_unique<RpcSession>(*shared, facts, std::move(*once));
-        },
-        [for_nodes, facts, once] { return for_nodes(facts, std::move(*once)); }));
+             std::move_only_function<void()> to_wake) -> std::unique_ptr<Session> {
+    if (!for_nodes) return std::make_unique<RpcSession>(*shared, facts, std::move(to_wake));
+    return std::make_unique<Door>([shared, for_nodes, for_kafka, facts, wake = std::move(to_wake)](
+                                      Bytes first) mutable -> std::unique_ptr<Session> {
+      const Door::Guest guest = Door::guest_of(first);
+      if (guest == Door::Guest::kUnknown) return nullptr;
+      if (guest == Door::Guest::kNode) return for_nodes(facts, std::move(wake));
+      if (guest == Door::Guest::kKafka && for_kafka)
+        return for_kafka(shared, facts, std::move(wake));
+      return std::make_unique<RpcSession>(*shared, facts, std::move(wake));
+    });
   };
 }
 
 SessionFactory make_sessions(const RpcServerOptions& options,
                              const std::shared_ptr<RpcSession::Shared>& shared) {
-  SessionFactory plain = make_plain_sessions(shared, options.for_nodes);
+  SessionFactory plain = make_plain_sessions(shared, options);
   if (!options.tls) return plain;
   return [tls = options.tls, sessions = options.tls->sessions(std::move(plain))](
              const ConnectionFacts& facts, std::move_only_function<void()> wake) {

@@ -29,6 +29,12 @@ struct RpcServerOptions {
   std::size_t connections_per_address_max = 5'000;
   // Creates the sessions of other nodes. Empty: nodes are served like clients.
   SessionFactory for_nodes;
+  // Creates the sessions of Kafka clients, which share limits and memory with the others. Needs
+  // `for_nodes`. Empty: they are refused like any unknown protocol.
+  std::function<std::unique_ptr<Session>(std::shared_ptr<RpcSession::Shared>,
+                                         const ConnectionFacts&,
+                                         std::move_only_function<void()> wake)>
+      for_kafka;
   // Serves encrypted connections, too. Null: only plain text.
   std::shared_ptr<const TlsServer> tls;
   // See ListenerOptions::report.

@@ -2,12 +2,10 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <cstdint>
 #include <cstring>
 #include <memory>
 #include <optional>
 #include <span>
-#include <utility>
 #include <vector>
 
 #include "net/proto/client.pb.h"
@@ -18,11 +16,12 @@
 
 namespace lignum::net {
 
-namespace {
-
-enum class Guest : std::uint8_t { kUnknown, kClient, kNode };
-
-Guest guest_of(Bytes first) {
+Door::Guest Door::guest_of(Bytes first) {
+  // Kafka begins with a big-endian length of at most 100 MiB. Lignum begins with 'L', TLS with 22.
+  constexpr std::byte kKafkaFirstMax{6};
+  if (first.front() <= kKafkaFirstMax) return Guest::kKafka;
+  // A hello is shorter than the limit.
+  const Guest incomplete = first.size() < kFirstReadBytes ? Guest::kUnknown : Guest::kClient;
   MessageReader reader(MessageLimits::before_handshake());
   while (!first.empty()) {
     const std::span<std::byte> room = reader.prepare();
@@ -34,7 +33,7 @@ Guest guest_of(Bytes first) {
   const auto next = reader.next();
   if (!next) return Guest::kClient;
   const std::optional<ReceivedMessage>& message = *next;
-  if (!message) return Guest::kUnknown;
+  if (!message) return incomplete;
   wire::Request request;
   const Bytes header = message->header;
   const bool node = request.ParseFromArray(header.data(), static_cast<int>(header.size())) &&
@@ -42,24 +41,11 @@ Guest guest_of(Bytes first) {
   return node ? Guest::kNode : Guest::kClient;
 }
 
-}  // namespace
-
 std::span<std::byte> Door::prepare() {
   if (guest_) return guest_->prepare();
   first_.resize(kFirstReadBytes);
   CHECK(filled_ < first_.size());
   return std::span(first_).subspan(filled_);
-}
-
-Door::Decide Door::by_hello(MakeSession for_client, MakeSession for_node) {
-  return [for_client = std::move(for_client),
-          for_node = std::move(for_node)](Bytes first) mutable -> std::unique_ptr<Session> {
-    const Guest guest = guest_of(first);
-    if (guest == Guest::kNode) return for_node();
-    // A hello is shorter than the limit.
-    if (guest == Guest::kUnknown && first.size() < kFirstReadBytes) return nullptr;
-    return for_client();
-  };
 }
 
 void Door::commit(std::size_t bytes) {

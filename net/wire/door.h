@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -20,16 +21,16 @@ class Door final : public Session {
   // Creates the session for a connection that begins with these bytes, at least one. Returns null
   // if more are needed to decide; with kFirstReadBytes it must decide. Not called again after that.
   using Decide = std::move_only_function<std::unique_ptr<Session>(Bytes first)>;
-  using MakeSession = std::move_only_function<std::unique_ptr<Session>()>;
 
   // A hello is below 200 bytes, and requests may follow it in the same read.
   static constexpr std::size_t kFirstReadBytes = 1024;
 
   explicit Door(Decide decide) : decide_(std::move(decide)) {}
 
-  // Reads the first message of our protocol. Everything but a node's hello counts as a client,
-  // which then gets the error.
-  [[nodiscard]] static Decide by_hello(MakeSession for_client, MakeSession for_node);
+  enum class Guest : std::uint8_t { kUnknown, kClient, kNode, kKafka };
+  // Tells who begins a connection with these bytes; kUnknown if more are needed. Whatever is
+  // neither a node's hello nor a request of Kafka counts as a client, which then gets the error.
+  [[nodiscard]] static Guest guest_of(Bytes first);
 
   [[nodiscard]] bool wants_read() const override { return !guest_ || guest_->wants_read(); }
   [[nodiscard]] std::span<std::byte> prepare() override;

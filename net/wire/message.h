@@ -11,11 +11,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "net/wire/buffers.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 
@@ -64,41 +64,30 @@ struct ReceivedMessage {
 // Splits a byte stream into messages. Owned by one connection; used by one thread. Usage: read into
 // prepare(), call commit(n), then call next() until it returns nothing. An error is final. If the
 // owner reads more while complete messages are waiting, no message is lost, but the buffer grows.
-//
-// Memory: small messages share one chunk, which is reused. It starts at kFirstChunkBytes and grows
-// while reads fill it, so a quiet connection needs little memory. A larger message gets its own
-// buffer, which grows with the bytes received and not with the size that the prefix announces: to
-// at most 4 times the bytes received (16 times below one MiB), or the size of the previous message.
-// A payload below kCopyMax is copied, so that it does not keep the chunk alive. A larger one is a
-// slice of the buffer.
 class MessageReader {
  public:
-  static constexpr std::size_t kFirstChunkBytes = std::size_t{4} << 10;
-  static constexpr std::size_t kChunkBytes = std::size_t{64} << 10;
-  static constexpr std::size_t kCopyMax = std::size_t{16} << 10;
-
-  explicit MessageReader(MessageLimits limits) : limits_(limits) {}
+  explicit MessageReader(MessageLimits limits)
+      : limits_(limits), buffer_(kPrefixBytes, limits.message_bytes_max) {}
 
   // Called after the handshake.
-  void set_limits(MessageLimits limits) { limits_ = limits; }
+  void set_limits(MessageLimits limits) {
+    limits_ = limits;
+    buffer_.set_message_bytes_max(limits.message_bytes_max);
+  }
 
-  // Returns free space for the next read; never empty.
-  [[nodiscard]] std::span<std::byte> prepare();
-  // Tells the reader that `n` bytes were written to the space from prepare().
-  void commit(std::size_t n);
   // Returns the next complete message, or nothing if there is none yet. kProtocol, kUnsupported
   // (version), kTooLarge or kCorrupt (CRC); after an error the stream cannot be read any further.
   [[nodiscard]] Result<std::optional<ReceivedMessage>> next();
-
-  // Size of the message that is being received, if it needs its own buffer; otherwise 0.
-  [[nodiscard]] std::size_t large_message() const { return wanted_ > kChunkBytes ? wanted_ : 0; }
   // True if no part of the next message has been read.
-  [[nodiscard]] bool at_boundary() const { return begin_ == end_; }
-  // Frees the buffer, so that an idle connection uses no memory. Only allowed at_boundary().
-  void release();
-  [[nodiscard]] bool holds_buffer() const { return buffer_ != nullptr; }
-  // Size of the current buffer.
-  [[nodiscard]] std::size_t capacity() const { return capacity_; }
+  [[nodiscard]] bool at_boundary() const { return buffer_.empty(); }
+
+  // See ReadBuffer.
+  [[nodiscard]] std::span<std::byte> prepare() { return buffer_.prepare(); }
+  void commit(std::size_t n) { buffer_.commit(n); }
+  [[nodiscard]] std::size_t large_message() const { return buffer_.large_message(); }
+  void release() { buffer_.release(); }
+  [[nodiscard]] bool holds_buffer() const { return buffer_.holds_buffer(); }
+  [[nodiscard]] std::size_t capacity() const { return buffer_.capacity(); }
 
  private:
   struct Lengths {
@@ -109,26 +98,9 @@ class MessageReader {
   };
 
   [[nodiscard]] Result<Lengths> parse_prefix(Bytes prefix) const;
-  [[nodiscard]] Payload cut_payload(std::size_t at, std::size_t bytes);
-  [[nodiscard]] std::size_t filled() const { return end_ - begin_; }
-  [[nodiscard]] std::size_t chunk_bytes() const;
-  // Moves the unread bytes to the front of a buffer of at least `bytes`. There must not be more
-  // than `bytes` of them.
-  void relocate(std::size_t bytes);
 
   MessageLimits limits_;
-  // If payloads share the buffer (shared_), it is replaced and never overwritten.
-  std::shared_ptr<std::byte[]> buffer_;
-  bool shared_ = false;
-  std::size_t capacity_ = 0;
-  std::size_t chunk_ = kFirstChunkBytes;
-  // The unread bytes are [begin_, end_).
-  std::size_t begin_ = 0;
-  std::size_t end_ = 0;
-  // Size of the message that begins at begin_, as far as it is known.
-  std::size_t wanted_ = kPrefixBytes;
-  // Size of the last complete message.
-  std::size_t proven_ = 0;
+  ReadBuffer buffer_;
 };
 
 }  // namespace lignum::net

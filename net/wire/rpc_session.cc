@@ -14,37 +14,9 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {
-
-void ReplyBox::put(Answer answer) {
-  const MutexLock lock(mutex_);
-  if (!wake_) return;
-  answers_.push_back(std::move(answer));
-  if (!std::exchange(awake_, true)) wake_();
-}
-
-void ReplyBox::hold() {
-  const MutexLock lock(mutex_);
-  awake_ = true;
-}
-
-std::vector<ReplyBox::Answer> ReplyBox::collect() {
-  const MutexLock lock(mutex_);
-  awake_ = false;
-  return std::exchange(answers_, {});
-}
-
-void ReplyBox::close() {
-  // Destroyed after the lock: payloads may be large, and `wake` may own what waits for it.
-  std::vector<Answer> dropped;
-  std::move_only_function<void()> wake;
-  const MutexLock lock(mutex_);
-  dropped.swap(answers_);
-  wake.swap(wake_);
-}
 
 PendingReply::~PendingReply() {
   if (!box_) return;
@@ -99,12 +71,12 @@ bool RpcSession::advance() {
     ++dispatched;
   }
   const bool at_bound = !session_.wants_read();
-  for (ReplyBox::Answer& each : replies_->collect()) answer(std::move(each));
+  for (PostedReply& each : replies_->collect()) answer(std::move(each));
   // Requests that were left at a bound have been read already: no further byte may come for them.
   return dispatched == kDispatchMax || (at_bound && session_.wants_read());
 }
 
-void RpcSession::answer(ReplyBox::Answer answer) {
+void RpcSession::answer(PostedReply answer) {
   if (session_.handshaken()) {
     session_.reply(answer.id, std::move(answer.response), std::move(answer.payload));
   } else if (answer.response.has_failure()) {

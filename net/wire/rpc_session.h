@@ -10,6 +10,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "net/proto/client.pb.h"
@@ -22,39 +23,61 @@
 
 namespace lignum::net {
 
-// The replies of one connection that wait until its lane collects them.
+// What other threads have for one connection, until its lane collects it.
 //
-// Shared by the connection and its outstanding requests. It holds at most one reply for each of
-// them, so the session's outstanding_max limits its size. Several replies wake the lane only once.
-// After close() replies are dropped, so a request may outlive the connection and the lanes.
-class ReplyBox {
+// Shared by the connection and its outstanding requests, whose limit also limits its size. Several
+// items wake the lane only once. After close() items are dropped, so a request may outlive the
+// connection and the lanes.
+template <class Item>
+class Inbox {
  public:
-  struct Answer {
-    std::uint64_t id = 0;
-    wire::Response response;
-    std::vector<Payload> payload;
-  };
-
   // `wake` must make the lane call collect() soon. It is called from any thread, while the lock of
   // the box is held.
-  explicit ReplyBox(std::move_only_function<void()> wake) : wake_(std::move(wake)) {}
+  explicit Inbox(std::move_only_function<void()> wake) : wake_(std::move(wake)) {}
 
   // May be called from any thread.
-  void put(Answer answer) EXCLUDES(mutex_);
+  void put(Item item) EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    if (!wake_) return;
+    items_.push_back(std::move(item));
+    if (!std::exchange(awake_, true)) wake_();
+  }
 
   // The other methods are called on the lane only. After hold(), put() does not wake the lane,
   // because the lane will call collect() anyway. After collect(), it does again.
-  void hold() EXCLUDES(mutex_);
-  [[nodiscard]] std::vector<Answer> collect() EXCLUDES(mutex_);
-  void close() EXCLUDES(mutex_);
+  void hold() EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    awake_ = true;
+  }
+  [[nodiscard]] std::vector<Item> collect() EXCLUDES(mutex_) {
+    const MutexLock lock(mutex_);
+    awake_ = false;
+    return std::exchange(items_, {});
+  }
+  void close() EXCLUDES(mutex_) {
+    // Destroyed after the lock: payloads may be large, and `wake` may own what waits for it.
+    std::vector<Item> dropped;
+    std::move_only_function<void()> wake;
+    const MutexLock lock(mutex_);
+    dropped.swap(items_);
+    wake.swap(wake_);
+  }
 
  private:
   Mutex mutex_;
-  std::vector<Answer> answers_ GUARDED_BY(mutex_);
+  std::vector<Item> items_ GUARDED_BY(mutex_);
   bool awake_ GUARDED_BY(mutex_) = false;
   // Empty once closed.
   std::move_only_function<void()> wake_ GUARDED_BY(mutex_);
 };
+
+// The reply to the request `id`, on its way to the connection.
+struct PostedReply {
+  std::uint64_t id = 0;
+  wire::Response response;
+  std::vector<Payload> payload;
+};
+using ReplyBox = Inbox<PostedReply>;
 
 // The function object in a Reply. If it is destroyed without a call, it replies kInternal.
 class PendingReply {
@@ -159,7 +182,7 @@ class RpcSession final : public Session {
 
   void greet(const wire::HelloRequest& hello, std::uint64_t id);
   void dispatch(ServerSession::Incoming incoming);
-  void answer(ReplyBox::Answer answer);
+  void answer(PostedReply answer);
 
   Shared& shared_;
   RequestContext context_;

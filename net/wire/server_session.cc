@@ -2,11 +2,9 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <utility>
 #include <vector>
 
@@ -21,10 +19,6 @@ namespace lignum::net {
 
 namespace {
 
-// Small replies share a piece up to this size: one buffer and one iovec for a hundred of them.
-constexpr std::size_t kPieceBytes = std::size_t{32} << 10;
-// Payload slices up to this size are copied into the piece: cheaper than an iovec of their own.
-constexpr std::size_t kCopiedSliceMax = 1024;
 // Replies up to this size are sent also where no memory is left: they carry what was done.
 constexpr std::size_t kGatedReplyBytes = std::size_t{64} << 10;
 
@@ -35,21 +29,13 @@ void set_failure(wire::Response& response, const Error& error) {
 
 }  // namespace
 
-bool ServerSession::Progress::stalled(std::uint64_t now_at, Moment now, Moment deadline) {
-  if (!since || position != now_at) {
-    since = now;
-    position = now_at;
-  }
-  return now - *since >= deadline;
-}
-
 ServerSession::ServerSession(const Options& options, MemoryBudget& budget)
     : options_(options),
       budget_(budget),
       share_(budget),
       reader_(MessageLimits::before_handshake()) {}
 
-void ServerSession::account() { share_.set(receiving_ + outstanding_bytes_ + output_bytes_); }
+void ServerSession::account() { share_.set(receiving_ + outstanding_bytes_ + output_.bytes()); }
 
 void ServerSession::admit_large_message() {
   const std::size_t size = reader_.large_message();
@@ -67,12 +53,12 @@ void ServerSession::admit_large_message() {
 bool ServerSession::wants_read() const {
   return !broken_ && !greeting_ && outstanding_.size() < options_.outstanding_max &&
          outstanding_bytes_ < options_.outstanding_bytes_max &&
-         output_bytes_ < options_.output_bytes_max;
+         output_.bytes() < options_.output_bytes_max;
 }
 
 void ServerSession::release_idle() {
   if (reader_.at_boundary()) reader_.release();
-  spare_ = std::vector<std::byte>();
+  output_.release_idle();
 }
 
 std::optional<ServerSession::Incoming> ServerSession::next_request() {
@@ -202,33 +188,13 @@ void ServerSession::refuse(std::uint64_t id, const Error& error) {
   send(response, {});
 }
 
-std::vector<std::byte>& ServerSession::open_piece() {
-  if (output_.empty() || output_.back().own.empty() || output_.back().own.size() >= kPieceBytes) {
-    output_.push_back({.own = std::exchange(spare_, {}), .shared = {}});
-  }
-  return output_.back().own;
-}
-
 void ServerSession::send(const wire::Response& response, std::vector<Payload> payload) {
   // After the last word nothing more is said.
   if (broken_) return;
-  std::vector<std::byte>& own = open_piece();
-  const std::size_t before = own.size();
-  append_message(own, response, payload);
-  output_bytes_ += own.size() - before;
-  for (Payload& slice : payload) {
-    output_bytes_ += slice.size();
-    if (slice.size() > kCopiedSliceMax) {
-      output_.push_back({.own = {}, .shared = std::move(slice)});
-    } else if (!slice.empty()) {
-      const Bytes bytes = slice.bytes();
-      std::vector<std::byte>& copy = open_piece();
-      copy.insert(copy.end(), bytes.begin(), bytes.end());
-    }
-  }
-  if (output_bytes_ > options_.output_bytes_hard_max) {
+  output_.write([&](std::vector<std::byte>& own) { append_message(own, response, payload); });
+  for (Payload& slice : payload) output_.add(std::move(slice));
+  if (output_.bytes() > options_.output_bytes_hard_max) {
     output_.clear();
-    output_begin_ = output_bytes_ = 0;
     broken_ = Error(Errc::kOverloaded, "the client does not take its replies");
   }
   account();
@@ -241,25 +207,9 @@ void ServerSession::break_off(Error why) {
   if (!broken_) broken_ = std::move(why);
 }
 
-std::size_t ServerSession::output(std::span<Bytes> pieces) const {
-  const std::size_t count = std::min(output_.size(), pieces.size());
-  for (std::size_t i = 0; i < count; ++i) pieces[i] = output_[i].bytes();
-  if (count > 0) pieces[0] = pieces[0].subspan(output_begin_);
-  return count;
-}
-
 void ServerSession::sent(std::size_t bytes) {
-  CHECK(bytes <= output_bytes_);
-  output_bytes_ -= bytes;
+  output_.sent(bytes);
   account();
-  bytes_sent_ += bytes;
-  output_begin_ += bytes;
-  while (!output_.empty() && output_begin_ >= output_.front().bytes().size()) {
-    output_begin_ -= output_.front().bytes().size();
-    spare_ = std::move(output_.front().own);
-    spare_.clear();
-    output_.pop_front();
-  }
 }
 
 bool ServerSession::on_tick(Moment now) {
@@ -274,9 +224,9 @@ bool ServerSession::on_tick(Moment now) {
   } else if (reading_.stalled(messages_read_, now, options_.stall_deadline)) {
     late = Error(Errc::kTimeout, "the client did not finish a message in time");
   }
-  if (output_.empty()) {
+  if (output_.bytes() == 0) {
     writing_.since.reset();
-  } else if (writing_.stalled(bytes_sent_, now, options_.stall_deadline)) {
+  } else if (writing_.stalled(output_.bytes_sent(), now, options_.stall_deadline)) {
     late = Error(Errc::kTimeout, "the client does not take its replies");
   }
   if (!late) return false;
@@ -285,7 +235,7 @@ bool ServerSession::on_tick(Moment now) {
 }
 
 bool ServerSession::finished() const {
-  if (!output_.empty()) return false;
+  if (output_.bytes() > 0) return false;
   return broken_.has_value() || (draining_ && outstanding_.empty());
 }
 

@@ -22,7 +22,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <optional>
 #include <span>
 #include <string>
@@ -30,6 +29,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/buffers.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"
@@ -138,10 +138,10 @@ class ServerSession {
 
   // Writing: fills `pieces` from the front with the bytes to send next and returns how many it
   // filled. The views are valid until the next call of reply(), next_request() or sent().
-  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const;
+  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const { return output_.output(pieces); }
   // The first `bytes` of the output were sent.
   void sent(std::size_t bytes);
-  [[nodiscard]] std::size_t output_bytes() const { return output_bytes_; }
+  [[nodiscard]] std::size_t output_bytes() const { return output_.bytes(); }
 
   // Checks the deadlines. True if the client missed one: close the socket. broken() says which one.
   // Called when the connection opens and then regularly; a deadline is noticed at the first call
@@ -159,21 +159,6 @@ class ServerSession {
   [[nodiscard]] const std::optional<Error>& broken() const { return broken_; }
 
  private:
-  // Either an own buffer, to which further small replies are appended, or a payload.
-  struct Piece {
-    std::vector<std::byte> own;
-    Payload shared;
-    [[nodiscard]] Bytes bytes() const { return own.empty() ? shared.bytes() : Bytes(own); }
-  };
-
-  // A counter that should advance, and the time since which it has not.
-  struct Progress {
-    std::uint64_t position = 0;
-    std::optional<Moment> since;
-    // True if the counter has not advanced for `deadline`.
-    [[nodiscard]] bool stalled(std::uint64_t now_at, Moment now, Moment deadline);
-  };
-
   [[nodiscard]] std::optional<Incoming> accept(ReceivedMessage message);
   // True if the request must be passed to the handler. Otherwise the reply has been sent.
   [[nodiscard]] bool admit(const wire::Request& request);
@@ -185,7 +170,6 @@ class ServerSession {
   // Reports the current memory use to the budget.
   void account();
   void send(const wire::Response& response, std::vector<Payload> payload);
-  std::vector<std::byte>& open_piece();
   void break_off(Error why);
 
   const Options& options_;
@@ -202,14 +186,8 @@ class ServerSession {
   // Request id -> bytes of its header and payload.
   std::unordered_map<std::uint64_t, std::size_t> outstanding_;
   std::size_t outstanding_bytes_ = 0;
-  std::deque<Piece> output_;
-  // The buffer of a piece that was sent, reused for the next one.
-  std::vector<std::byte> spare_;
-  // Number of bytes of the first piece that were sent.
-  std::size_t output_begin_ = 0;
-  std::size_t output_bytes_ = 0;
+  SendQueue output_;
   std::uint64_t messages_read_ = 0;
-  std::uint64_t bytes_sent_ = 0;
   std::optional<Moment> started_;
   Progress reading_;
   Progress writing_;

@@ -78,6 +78,8 @@ struct ConnectionFacts {
   std::uint64_t connection = 0;
   // host:port
   std::string peer;
+  // The address of this machine that the peer has connected to, without the port.
+  std::string reached_at{};
   // The peer runs on this machine.
   bool local = false;
   bool encrypted = false;

@@ -4,6 +4,7 @@
 #include <array>
 #include <expected>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 
@@ -51,7 +52,13 @@ Result<void> check_user(const User& user, Right right, std::string_view name) {
                             user.name, user.name));
   }
   // It may contain anything, and the message repeats it.
-  TRY(check_name(right == Right::kGroup ? "consumer group" : "stream", name));
+  if (right == Right::kGroup && !check_name("consumer group", name)) {
+    return fail(Errc::kPermissionDenied,
+                fmt::format("user '{}' may not use this consumer group; an administrator can allow "
+                            "it with: logctl users set {} --group 'BEGINNING*'",
+                            user.name, user.name));
+  }
+  TRY(check_stream_name(name));
   if (name.starts_with("__")) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("'{}' is internal: only administrators may use it", name));
@@ -119,6 +126,11 @@ const User* acting_user(const AccessTable& users, const Caller& caller) {
     return user == users.end() ? nullptr : &user->second;
   }
   return caller.login == nullptr ? nullptr : find_user(users, *caller.login);
+}
+
+std::string name_to_act_for(const AccessTable& users, const Caller& caller) {
+  const User* const user = caller.login ? find_user(users, *caller.login) : nullptr;
+  return user == nullptr ? Caller::kAnybody : user->name;
 }
 
 Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,

@@ -90,6 +90,9 @@ struct AccessPolicy {
 // there is none.
 [[nodiscard]] const User* acting_user(const AccessTable& users, const Caller& caller);
 
+// As whom a node's own client asks for the caller: kAnybody without a valid login.
+[[nodiscard]] std::string name_to_act_for(const AccessTable& users, const Caller& caller);
+
 // kUnauthenticated if the caller must log in first, or if its login is wrong. kPermissionDenied if
 // it lacks `right` on `name`; the message says who would lack what, and which command allows it. It
 // is the same whether `name` exists or not.

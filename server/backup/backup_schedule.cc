@@ -30,7 +30,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
-#include "server/http/user_client.h"
+#include "server/process/inner_client.h"
 #include "server/process/logging.h"
 #include "server/service/dispatch.h"
 #include "server/settings/options.h"
@@ -293,7 +293,7 @@ BackupSchedule::~BackupSchedule() {
 void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endpoint,
                              Logging& logging) {
   const auto table = node.router.table();
-  ClientOptions client = http::InnerClients(node, endpoint).options();
+  ClientOptions client = InnerClients(node, endpoint).options();
   client.name = "backup";
   const Worker::Lines lines =
       worker_->update({.leads = node.router.meta_leader() == NodeId(node.facts.node_id),

@@ -28,6 +28,7 @@
 #include "server/group/data_directory.h"
 #include "server/group/group_files.h"
 #include "server/meta/meta_state.h"
+#include "server/shard/consumer_table.h"
 #include "server/shard/shard_records.h"
 #include "server/shard/shard_state.h"
 #include "storage/format/checksums.h"
@@ -287,6 +288,7 @@ class Restore {
       TRY_ASSIGN(writer, begin_group(group));
       TRY_ASSIGN(ends, copy_batches(group, *writer));
       TRY_ASSIGN(shards, make_shards(group, ends));
+      TRY(add_consumers(group, *shards));
       TRY(writer->finish(backup_.moment_us(), *shards));
     }
     TRY(logs->sync());
@@ -351,6 +353,17 @@ class Restore {
       }
     }
     return shards;
+  }
+
+  Result<void> add_consumers(GroupId group, ShardState& shards) {
+    const auto found = groups_.find(group.value());
+    if (found == groups_.end()) return {};
+    TRY_ASSIGN(state, folder_.state(*found->second));
+    for (const schema::StatePair& pair : state.pairs()) {
+      const auto home = ConsumerTable::home_of(pair.key());
+      if (home && shards.find(*home) != nullptr) TRY(shards.restore(pair.key(), pair.value()));
+    }
+    return {};
   }
 
   storage::Directory& root_;

@@ -59,7 +59,8 @@ AdmissionRequest admission_request(const AppendRequest& request) {
   return {.shard = request.shard,
           .record_count = request.summary.record_count,
           .producer = request.summary.producer,
-          .expected_offset = request.expected_offset};
+          .expected_offset = request.expected_offset,
+          .comeback = request.comeback};
 }
 
 AppendOutcome duplicate_of(const ProducedBatch& original) {
@@ -93,6 +94,15 @@ DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
             return propose_command(std::move(command), EntryUse::kGivesSpaceBack).has_value();
           },
           retention_news_),
+      coordinator_(
+          replica_, ports, *state_,
+          {.propose = [this](Payload command,
+                             EntryUse use) { return propose_command(std::move(command), use); },
+           .is_deleted = hooks_.is_deleted,
+           .stamped_before =
+               [this](std::int64_t age_ms) {
+                 return retainer_.ages().appended_before(age_ms, ports_.now());
+               }}),
       idle_work_(replica_, ports),
       members_(replica_, hooks_.catalogue),
       spread_(replica_, [wanted = hooks_.catalogue.wanted] { return wanted().voters; }) {}
@@ -105,6 +115,7 @@ void DataGroup::start(Task settled) {
 void DataGroup::stop(Task done) {
   refuse_queue({.error = Error(Errc::kShuttingDown, "the node is shutting down")});
   reader_.stop();
+  coordinator_.end();
   idle_work_.stop();
   retention_news_.tell();
   Group::stop(std::move(done));
@@ -114,12 +125,14 @@ void DataGroup::on_admitting() {
   forget_below_starts();
   retainer_.on_admitting(ports_.now());
   admission_.begin();
+  coordinator_.begin();
   settle();
   hooks_.leads();
 }
 
 void DataGroup::on_leadership_lost() {
   admission_.end();
+  coordinator_.end();
   refuse_queue({.error = Error(Errc::kNotLeader, "leadership of the group ended"),
                 .leader = replica_.other_leader()});
 }
@@ -310,6 +323,11 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
       first = shard.start;
     }
     if (first < shard.next) outcome.offset = first;
+  } else if (request.from && std::max(*request.from, shard.start) < shard.next) {
+    outcome.offset = std::max(*request.from, shard.start);
+  }
+  if (outcome.offset) {
+    outcome.offset_time = replica_.log().append_time_at(request.shard, *outcome.offset);
   }
   return outcome;
 }
@@ -418,6 +436,7 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   idle_work_.on_tick(now);
   if (const auto keeper_wants = members_.on_timer(now)) next = std::min(next, *keeper_wants);
   if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
+  if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);
   if (!queue_.empty()) next = std::min(next, now.monotonic_us + kRoomPollUs);
   return next;
 }

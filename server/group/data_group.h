@@ -16,6 +16,7 @@
 #include "raft/entry.h"
 #include "server/base/ports.h"
 #include "server/base/waiters.h"
+#include "server/consumers/coordinator.h"
 #include "server/group/group.h"
 #include "server/group/idle_work.h"
 #include "server/group/member_keeper.h"
@@ -44,6 +45,8 @@ struct DataGroupHooks {
   };
   // Returns a stream's name.
   std::function<std::string(StreamId)> name_of = [](StreamId /*stream*/) { return std::string(); };
+  // True if it is certain that the stream was deleted.
+  std::function<bool(StreamId)> is_deleted = [](StreamId /*stream*/) { return false; };
 };
 
 // A Raft group that holds shards of streams and serves all requests for them.
@@ -77,6 +80,8 @@ class DataGroup final : public Group {
 
   void append(AppendRequest request, Reply<AppendOutcome> reply);
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
+  // Replies to the waiting reads of a shard that were called off (ReadRequest::called_off).
+  void wake_reads(ShardKey shard) { reader_.wake(shard); }
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
   // Deletes the records below `before`. kOffsetOutOfRange if that is above the watermark.
@@ -92,6 +97,9 @@ class DataGroup final : public Group {
   // Like reconcile(), but drops nothing.
   void open_shards(const std::vector<ShardSettings>& wanted, std::int64_t deadline_monotonic_us,
                    Reply<Done> reply);
+
+  // Serves the consumer groups that the shards of this group keep.
+  [[nodiscard]] Coordinator& coordinator() { return coordinator_; }
 
   [[nodiscard]] OpenWork open_work() const override;
   [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
@@ -150,6 +158,7 @@ class DataGroup final : public Group {
   ShardReader reader_;
   RetentionNews retention_news_;
   Retainer retainer_;
+  Coordinator coordinator_;
   IdleWork idle_work_;
   MemberKeeper members_;
   LeaderSpread spread_;

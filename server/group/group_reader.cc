@@ -27,6 +27,7 @@
 #include "server/group/shard_reader.h"
 #include "server/replica/replica.h"
 #include "server/replica/upkeep.h"
+#include "server/shard/consumer_table.h"
 #include "server/shard/shard_records.h"
 #include "server/shard/shard_state.h"
 #include "storage/log/log.h"
@@ -59,6 +60,9 @@ std::optional<std::string> backup_value(std::string_view key, std::string_view v
     const auto parsed = parse_state_key(key);
     if (parsed && parsed->producer) return std::nullopt;
   }
+  // Without members, everybody joins again after a restore and reads the offsets of the backup.
+  // Keys of streams in group 0 also begin with 't', but they are shorter.
+  if (ConsumerTable::home_of(key)) return ConsumerTable::without_members(value);
   // Places of replicas.
   if (key.starts_with('g')) return std::nullopt;
   if (key == "c") {

@@ -166,6 +166,11 @@ DataGroupHooks GroupSeat::hooks() {
                 const auto table = router.table();
                 const net::StreamRoute* const route = table ? table->find(stream) : nullptr;
                 return route == nullptr ? fmt::format("stream {}", stream.value()) : route->name;
+              },
+          .is_deleted =
+              [&router](StreamId stream) {
+                const auto table = router.table();
+                return table && !table->too_old_for(stream) && table->find(stream) == nullptr;
               }};
 }
 

@@ -363,7 +363,8 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       .pick = pick_id()};
   const bool exists = state_->table()->find(command.name) != nullptr;
   // Names that older versions allowed stay valid.
-  if (const auto valid = check_new_stream_name(command.name); !valid && !exists) {
+  if (const auto valid = check_new_stream_name(command.name);
+      !valid && !exists && !request.internal) {
     return reply(refuse(valid.error()));
   }
   if (const auto valid = check_shard_count(command.shards); !valid) {

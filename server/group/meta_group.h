@@ -47,6 +47,8 @@ struct CreateStreamRequest {
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
   std::int64_t deadline_monotonic_us = 0;
+  // The node makes it for itself, so it may have a reserved name.
+  bool internal = false;
 };
 
 // Absent settings stay unchanged.

@@ -17,6 +17,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/shard/producer_table.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log.h"
 
@@ -70,6 +71,7 @@ struct AppendRequest {
   BatchSummary summary;
   std::optional<Offset> expected_offset;
   std::int64_t deadline_monotonic_us = 0;
+  Comeback comeback = Comeback::kNewId;
 };
 
 struct AppendOutcome {
@@ -96,6 +98,10 @@ struct ReadRequest {
   // majority confirms that by `confirm_by_monotonic_us`.
   bool linearizable = false;
   std::int64_t confirm_by_monotonic_us = 0;
+  // The reply has no batches. Its bounds show whether there are any.
+  bool bounds_only = false;
+  // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
+  std::shared_ptr<const std::atomic<bool>> called_off = {};
 };
 
 struct ReadOutcome {
@@ -113,12 +119,16 @@ struct OffsetsRequest {
   // As in ReadRequest.
   bool linearizable = false;
   std::int64_t confirm_by_monotonic_us = 0;
+  // In place of `at`: find the first record that is kept from here on.
+  std::optional<Offset> from = std::nullopt;
 };
 
 struct OffsetsOutcome {
   ShardBounds bounds;
   std::optional<Offset> offset;
   TimeUs closed_time = 0;
+  // Append time of the record at `offset`, if the log can tell.
+  std::optional<TimeUs> offset_time = std::nullopt;
 };
 
 struct TrimOutcome {

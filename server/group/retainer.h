@@ -114,6 +114,8 @@ class Retainer {
   // This replica begins to admit. Call this before it accepts a batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
 
+  [[nodiscard]] const AgeKeeper& ages() const { return ages_; }
+
   // A trim or drop was applied, so there may be space to give back.
   void space_freed() { rounds_left_ = kRounds; }
   // Returns when it must be called next, in monotonic microseconds.

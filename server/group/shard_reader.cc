@@ -113,7 +113,7 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
                                                        request.from.value(), bounds->next.value())),
         .bounds = bounds}));
   }
-  if (request.from < bounds->next) {
+  if (request.from < bounds->next && !request.bounds_only) {
     fetch(request, *bounds, std::move(reply));
     return;
   }
@@ -124,15 +124,15 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
                                     Reply<ReadOutcome> reply) {
   const Now now = ports_.now();
   const bool closed = request.close && replica_.closed_time() >= *request.close;
-  const bool waits = !closed && request.deadline_monotonic_us > now.monotonic_us;
+  const bool over = request.from < bounds.next || (request.called_off && *request.called_off);
+  const bool waits = !closed && !over && request.deadline_monotonic_us > now.monotonic_us;
   if (waits && !replica_.alone() && !replica_.admitting() &&
       (request.close || !replica_.other_leader())) {
     // Only a leader closes its time, and whoever hears of none hears of no record either.
     reply(std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
     return;
   }
-  if (closed || request.deadline_monotonic_us <= now.monotonic_us || stopping_ ||
-      parked_count_ >= kParkedMax || buggify(Buggify::kServerParkFull)) {
+  if (!waits || stopping_ || parked_count_ >= kParkedMax || buggify(Buggify::kServerParkFull)) {
     reply(ReadOutcome{.batches = {},
                       .next = request.from,
                       .next_after = bounds.last_append,

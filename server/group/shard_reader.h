@@ -65,6 +65,8 @@ class ShardReader {
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
 
+  // Repeats all reads parked on `shard`. Those that must still wait are parked again.
+  void wake(ShardKey shard);
   // An entry was applied.
   void on_applied(const Entry& entry);
   // A shard was dropped or trimmed. Checks its parked reads again.
@@ -108,8 +110,6 @@ class ShardReader {
   static void check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched);
   // In ascending order, so that the order of replies does not depend on hashing.
   [[nodiscard]] std::vector<ShardKey> parked_shards() const;
-  // Repeats all reads parked on `shard`. Those that must still wait are parked again.
-  void wake(ShardKey shard);
   // Posts wake_ready(), unless it is posted already.
   void schedule_wake();
   void wake_ready();

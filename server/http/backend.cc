@@ -5,18 +5,22 @@
 #include <chrono>
 #include <cstdint>
 #include <expected>
+#include <future>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/client_shell.h"
 #include "net/cluster/cluster_view.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/http/user_client.h"
 #include "server/process/access_log.h"
+#include "server/shard/consumer_table.h"
 
 namespace lignum::server::http {
 
@@ -32,6 +36,27 @@ Result<std::string> ClusterState::json(Client& client, const NodeStat& own) {
   out["version"] = own.version;
   seen_ = boost::json::serialize(out) + "\n";
   seen_at_ = std::chrono::steady_clock::now();
+  return seen_;
+}
+
+bool ConsumerLags::in_use() const { return router_.table()->find(kConsumersStream) != nullptr; }
+
+ConsumerLags::Groups ConsumerLags::groups() {
+  const MutexLock lock(mutex_);
+  if (std::chrono::steady_clock::now() < fresh_until_) return seen_;
+  seen_ = nullptr;
+  ClientOptions options = clients_.options();
+  options.request_timeout = kPatience;
+  net::ClientShell client(std::move(options));
+  if (client.start()) {
+    // The list takes several rounds of requests, and each has its own time limit.
+    auto asked = std::async(std::launch::async, [&client] { return client.list_consumers({}); });
+    if (asked.wait_for(kPatience) != std::future_status::ready) client.cancel();
+    if (auto listed = asked.get()) {
+      seen_ = std::make_shared<const std::vector<ConsumerGroup>>(*std::move(listed));
+    }
+  }
+  fresh_until_ = std::chrono::steady_clock::now() + kFreshFor;
   return seen_;
 }
 

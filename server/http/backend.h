@@ -7,9 +7,11 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
@@ -20,7 +22,9 @@
 #include "server/http/gate.h"
 #include "server/http/user_client.h"
 #include "server/process/access_log.h"
+#include "server/process/inner_client.h"
 #include "server/process/latencies.h"
+#include "server/router.h"
 
 namespace lignum::server::http {
 
@@ -42,6 +46,33 @@ class ClusterState {
   Mutex mutex_;
   std::string seen_ GUARDED_BY(mutex_);
   std::chrono::steady_clock::time_point seen_at_ GUARDED_BY(mutex_);
+};
+
+// All consumer groups and their lag, for the metrics. The nodes are asked at most once in
+// kFreshFor. Any thread may use it.
+class ConsumerLags {
+ public:
+  using Groups = std::shared_ptr<const std::vector<ConsumerGroup>>;
+
+  // Router and clients outlive it.
+  ConsumerLags(const Router& router, const InnerClients& clients)
+      : router_(router), clients_(clients) {}
+
+  // False until the cluster has had a consumer group. Asks no other node.
+  [[nodiscard]] bool in_use() const;
+  // Blocks for kPatience at most. Null if the consumer groups cannot be listed in that time. It
+  // checks no rights.
+  [[nodiscard]] Groups groups() EXCLUDES(mutex_);
+
+ private:
+  static constexpr std::chrono::seconds kFreshFor{5};
+  static constexpr std::chrono::seconds kPatience{2};
+
+  const Router& router_;
+  const InnerClients& clients_;
+  Mutex mutex_;
+  Groups seen_ GUARDED_BY(mutex_);
+  std::chrono::steady_clock::time_point fresh_until_ GUARDED_BY(mutex_);
 };
 
 struct KnownStream {
@@ -112,6 +143,7 @@ struct Backend {
   KnownStreams& streams;
   RecentLines& recent_lines;
   ClusterState& cluster;
+  ConsumerLags& consumers;
   // Asks this node itself for the caller, or for kNode; blocks for a moment.
   std::function<wire::Response(const Caller&, wire::Request)> ask_node;
   const Gate& gate;

@@ -171,9 +171,7 @@ Result<void> Gate::check(const Caller& caller, const Need& need, Rules rules) co
 }
 
 std::string Gate::user_of(const Caller& caller) const {
-  const auto users = node_.router.users();
-  const User* const user = caller.login ? find_user(*users, *caller.login) : nullptr;
-  return user == nullptr ? Caller::kAnybody : user->name;
+  return name_to_act_for(*node_.router.users(), caller);
 }
 
 Strangers::Visit::Visit(Strangers& strangers, std::string_view address)

@@ -19,6 +19,7 @@
 #include "server/http/http_door.h"
 #include "server/http/routes.h"
 #include "server/http/user_client.h"
+#include "server/process/inner_client.h"
 #include "server/router.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -62,12 +63,14 @@ class HttpService::Impl {
   Result<void> start() {
     // Connects before the first request comes.
     on_tick();
-    return door_.start();
+    TRY(door_.start());
+    started_ = true;
+    return {};
   }
   void stop() {
     // Requests that wait for other nodes end, too.
     door_.begin_stop();
-    clients_.cancel();
+    if (started_) clients_.cancel();
     door_.stop();
   }
   [[nodiscard]] std::uint16_t port() const { return door_.port(); }
@@ -107,6 +110,7 @@ class HttpService::Impl {
            .streams = streams_,
            .recent_lines = recent_lines_,
            .cluster = cluster_,
+           .consumers = consumers_,
            .ask_node =
                [this](const Caller& caller, wire::Request request) {
                  return ask(parts_.node, caller, std::move(request));
@@ -119,12 +123,15 @@ class HttpService::Impl {
   }
 
   const Parts parts_;
-  InnerClients clients_{parts_.node, parts_.endpoint};
+  InnerClients& clients_{parts_.clients};
   const Gate gate_{parts_.node};
   KnownStreams streams_{parts_.log};
   RecentLines recent_lines_;
   ClusterState cluster_{clients_};
+  ConsumerLags consumers_{parts_.node.router, clients_};
   HttpDoor door_;
+  // The node continues without HTTP if it cannot start, and then still needs the clients.
+  bool started_ = false;
 };
 
 HttpService::HttpService(Parts parts) : impl_(std::make_unique<Impl>(std::move(parts))) {}

@@ -2,12 +2,12 @@
 
 #include <cstdint>
 #include <memory>
-#include <string>
 
 #include "raft/base/error.h"
 #include "server/http/gate.h"
 #include "server/http/http_door.h"
 #include "server/process/access_log.h"
+#include "server/process/inner_client.h"
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
 
@@ -21,9 +21,8 @@ class HttpService {
  public:
   struct Parts {
     HttpDoorOptions door;
-    // host:port at which this node serves clients.
-    std::string endpoint;
-    // These outlive the service.
+    // These outlive the service. After a start, stop() cancels the clients.
+    InnerClients& clients;
     const ServiceContext& node;
     const Latencies& latencies;
     Strangers& strangers;

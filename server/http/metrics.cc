@@ -9,16 +9,19 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <set>
 #include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "net/client/client.h"
 #include "net/client/client_convert.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/http/backend.h"
@@ -27,6 +30,7 @@
 #include "server/http/routes.h"
 #include "server/process/latencies.h"
 #include "server/service/rights.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server::http {
 
@@ -200,6 +204,69 @@ void add_backups(Families& out, const wire::StatReply& stat) {
         backup.trouble().empty() ? 0 : 1);
 }
 
+// Prometheus refuses the whole reply if a label is not UTF-8. Backslashes are escaped, too, so
+// that two names never get the same label.
+ClientMetric::Label label_of(const ConsumerGroup& group) {
+  std::string name;
+  for (const char letter : group.name) name += letter == '\\' ? "\\x5c" : std::string(1, letter);
+  return {.name = "consumer_group", .value = visible(name)};
+}
+
+struct StreamLag {
+  Labels labels;
+  std::uint64_t records = 0;
+  TimeUs time_us = 0;
+};
+
+// Leaves out streams without a commit, and those with a shard that cannot be asked: a part of the
+// lag would look like progress.
+void collect_lags(const ConsumerGroup& group, std::vector<StreamLag>& lags) {
+  std::map<std::string, StreamLag> by_stream;
+  for (const ConsumerGroup::Shard& shard : group.shards) {
+    if (!shard.committed) continue;
+    StreamLag& lag = by_stream[shard.stream];
+    lag.records += shard.lag_records;
+    lag.time_us = std::max(lag.time_us, shard.lag_us);
+  }
+  for (const ConsumerGroup::Shard& shard : group.shards) {
+    if (shard.unavailable) by_stream.erase(shard.stream);
+  }
+  for (auto& [stream, lag] : by_stream) {
+    lag.labels = {label_of(group), {.name = "stream", .value = stream}};
+    lags.push_back(std::move(lag));
+  }
+}
+
+// The values describe the whole cluster, so only the leader of group 0 has them.
+void add_consumers(Families& out, const Backend& backend, const Caller& caller,
+                   const wire::StatReply& stat) {
+  const bool reports = backend.consumers.in_use() &&
+                       std::ranges::any_of(stat.groups(), [](const wire::GroupStatus& group) {
+                         return group.group() == kMetaGroup.value() && group.role() == "leader";
+                       });
+  const ConsumerLags::Groups groups = reports ? backend.consumers.groups() : nullptr;
+  bool known = groups != nullptr;
+  std::vector<StreamLag> lags;
+  out.begin(MetricType::Gauge, "consumer_members", "Members of the consumer group");
+  for (std::size_t i = 0; groups && i < groups->size(); ++i) {
+    const ConsumerGroup& group = (*groups)[i];
+    const Need need{.right = Right::kGroup, .name = group.name};
+    if (!backend.gate.check(caller, need, Rules::kKnown)) continue;
+    out.add(static_cast<double>(group.members.size()), {label_of(group)});
+    collect_lags(group, lags);
+    known = known && std::ranges::none_of(group.shards, [](const ConsumerGroup::Shard& shard) {
+              return shard.unavailable.has_value();
+            });
+  }
+  out.begin(MetricType::Gauge, "consumer_lag_records", "Records after the committed offsets");
+  for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
+  out.begin(MetricType::Gauge, "consumer_lag_seconds", "Age of the oldest of these records");
+  for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.time_us) / 1e6, lag.labels);
+  out.begin(MetricType::Gauge, "consumer_lag_known",
+            "0 if the lag of a consumer group is missing, because a shard cannot be asked");
+  if (reports) out.add(known ? 1 : 0);
+}
+
 }  // namespace
 
 Replied show_metrics(const Backend& backend, Exchange& exchange) {
@@ -239,6 +306,7 @@ Replied show_metrics(const Backend& backend, Exchange& exchange) {
               static_cast<double>(stat.cpu_us()) * kMicrosecond);
   add_backups(out, stat);
   add_groups(out, stat);
+  add_consumers(out, backend, exchange.caller(), stat);
   return Reply{.type = "text/plain; version=0.0.4", .body = out.text()};
 }
 

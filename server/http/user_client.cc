@@ -16,9 +16,7 @@
 #include "net/client/client.h"
 #include "net/client/client_shell.h"
 #include "net/proto/client.pb.h"
-#include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -27,40 +25,6 @@
 #include "server/service/rights.h"
 
 namespace lignum::server::http {
-
-ClientOptions InnerClients::options() const {
-  const bool serves_all = !node_.access.reachable || node_.access.insecure;
-  const bool plain = serves_all && node_.router.users()->empty();
-  const std::string token = plain ? "" : node_.router.cluster_token();
-  return {.endpoints = {endpoint_},
-          .token = token,
-          // Nodes that are open to other machines refuse it, unless their operator allows it.
-          .insecure = token.empty(),
-          .name = "http",
-          .connect_later = true};
-}
-
-std::shared_ptr<net::ClientShell> InnerClients::now() {
-  ClientOptions wanted = options();
-  const bool acts = !wanted.token.empty();
-  const MutexLock lock(mutex_);
-  if (client_ == nullptr || acts != acts_) {
-    former_ = client_;
-    client_ = std::make_shared<net::ClientShell>(std::move(wanted), acts ? Caller::kNode : "");
-    acts_ = acts;
-    // It does not wait for a node, and the token has been checked.
-    CHECK(client_->start().has_value());
-    if (cancelled_) client_->cancel();
-  }
-  return client_;
-}
-
-void InnerClients::cancel() {
-  const MutexLock lock(mutex_);
-  cancelled_ = true;
-  if (client_) client_->cancel();
-  if (const auto former = former_.lock()) former->cancel();
-}
 
 namespace {
 

@@ -1,7 +1,5 @@
 #pragma once
 
-// The clients by which the node itself, and each user of HTTP, reaches the cluster.
-
 #include <chrono>
 #include <cstdint>
 #include <future>
@@ -18,43 +16,12 @@
 #include "net/client/client_shell.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/http/gate.h"
-#include "server/service/dispatch.h"
 
 namespace lignum::server::http {
-
-// The client of the whole cluster that runs inside the node. It begins with the node itself.
-//
-// While the cluster has no users and serves everybody, nobody logs in, and there may be nodes of
-// older versions that do not encrypt: it is a plain client then. As soon as there are users, one
-// with the cluster's token takes its place, which acts for them. Any thread may use it.
-class InnerClients {
- public:
-  // `endpoint`: host:port of this node. The node outlives this object.
-  InnerClients(const ServiceContext& node, std::string endpoint)
-      : node_(node), endpoint_(std::move(endpoint)) {}
-
-  // The client for a request that arrives now.
-  [[nodiscard]] std::shared_ptr<net::ClientShell> now() EXCLUDES(mutex_);
-  // How it gets to the nodes.
-  [[nodiscard]] ClientOptions options() const;
-  // Ends everything that clients do, also those of later requests.
-  void cancel() EXCLUDES(mutex_);
-
- private:
-  const ServiceContext& node_;
-  const std::string endpoint_;
-  Mutex mutex_;
-  std::shared_ptr<net::ClientShell> client_ GUARDED_BY(mutex_);
-  bool acts_ GUARDED_BY(mutex_) = false;
-  // The one before it, as long as requests use it.
-  std::weak_ptr<net::ClientShell> former_ GUARDED_BY(mutex_);
-  bool cancelled_ GUARDED_BY(mutex_) = false;
-};
 
 // The node's client of the cluster, as the caller of one request may use it.
 //

@@ -30,6 +30,12 @@ net::ClockReading ClockWatch::reading_for(NodeId node, const Now& now) const {
   return reading;
 }
 
+std::optional<std::int64_t> ClockWatch::heard_at(NodeId node) const {
+  const MutexLock lock(mutex_);
+  const auto peer = peers_.find(node);
+  return peer == peers_.end() ? std::nullopt : std::optional(peer->second.received_us);
+}
+
 void ClockWatch::hear(NodeId from, const net::ClockReading& reading, const Now& now) {
   const MutexLock lock(mutex_);
   Peer& peer = peers_[from];

@@ -41,6 +41,9 @@ class ClockWatch {
   [[nodiscard]] net::ClockReading reading_for(NodeId node, const Now& now) const EXCLUDES(mutex_);
   void hear(NodeId from, const net::ClockReading& reading, const Now& now) EXCLUDES(mutex_);
 
+  // When the last reading of the node arrived, in monotonic microseconds; empty if none has.
+  [[nodiscard]] std::optional<std::int64_t> heard_at(NodeId node) const EXCLUDES(mutex_);
+
   // Returns this node's own offset; empty if no other node was heard of lately.
   [[nodiscard]] std::optional<std::int64_t> own(const Now& now) const EXCLUDES(mutex_);
   // Returns a line for the operator for each clock that has become wrong or right since the last

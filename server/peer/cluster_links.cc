@@ -212,6 +212,12 @@ void ClusterLinks::hear(const net::NodeNews& news) {
   books_.insert_or_assign(news.from.node, news.addresses_hash);
 }
 
+bool ClusterLinks::is_alive(NodeId node) const {
+  constexpr std::int64_t kSilentUs = (2 * std::int64_t{kTicksPerNews} + 2) * 1'000'000;
+  return node == self_.replica.node ||
+         clock_().monotonic_us - clocks_.heard_at(node).value_or(made_at_us_) < kSilentUs;
+}
+
 std::vector<NodeId> ClusterLinks::others() const {
   std::vector<NodeId> others;
   for (const net::NodeRoute& node : members_of(host_)) {

@@ -80,6 +80,8 @@ class ClusterLinks {
   void announce();
   // Returns host:port, if it is known. May be called from any thread.
   [[nodiscard]] std::optional<std::string> address_of(NodeId node) const;
+  // False if the node has sent no news for more than two of their periods. From any thread.
+  [[nodiscard]] bool is_alive(NodeId node) const;
   // How far this node's clock is ahead of those of the others, in µs; empty if there are none.
   [[nodiscard]] std::optional<std::int64_t> clock_ahead_us() const { return clocks_.own(clock_()); }
   // Exchanges news with the other nodes, and stores their addresses if they have changed. Called by
@@ -127,6 +129,7 @@ class ClusterLinks {
   const std::function<Now()> clock_;
   const std::function<void(std::optional<std::int64_t>)> correct_clock_;
   ClockWatch clocks_;
+  const std::int64_t made_at_us_ = clock_().monotonic_us;
   int ticks_ = 0;
   // Since the last tick.
   std::atomic<bool> heard_anyone_{false};

@@ -6,13 +6,19 @@
 
 #include <fmt/format.h>
 #include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
 #include "server/group/requests.h"
 #include "server/router.h"
 #include "server/service/call.h"
 #include "server/service/services.h"
+#include "server/shard/producer_table.h"
+#include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
+#include "storage/format/record_batch_reader.h"
 
 namespace lignum::server {
 
@@ -28,6 +34,27 @@ Answer encode(const AppendOutcome& outcome) {
   return answer;
 }
 
+// Kafka's timestamp of a record that has none.
+constexpr TimeMs kNoTimestamp = -1;
+
+// Returns a valid batch again, with `now` as the time of the records without one. Otherwise they
+// would be from 1969, and no search by time would find them.
+Result<Payload> with_times(Bytes batch, TimeMs now) {
+  TRY_ASSIGN(reader, BatchReader::open(batch));
+  BatchBuilder builder({.batch_bytes_max = kDecompressedBytesMax});
+  while (true) {
+    TRY_ASSIGN(record, reader.next());
+    if (record == nullptr) break;
+    TRY(builder.add({.timestamp = record->timestamp == kNoTimestamp ? now : record->timestamp,
+                     .key = record->key,
+                     .value = record->value,
+                     .headers = record->headers}));
+  }
+  const BatchHeader& header = reader.header();
+  TRY_ASSIGN(built, builder.build(header.producer(), header.codec().value_or(Codec::kNone)));
+  return Payload(std::move(built));
+}
+
 }  // namespace
 
 void serve_append(const Router& router, Call call, Respond respond) {
@@ -35,7 +62,13 @@ void serve_append(const Router& router, Call call, Respond respond) {
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
   const auto group = find_group(router, shard);
   if (!group) return respond(failure(group.error()));
-  const auto summary = validate_batch(call.payload.bytes());
+  auto summary = validate_batch(call.payload.bytes());
+  if (call.from_kafka && summary && summary->event_time_min <= kNoTimestamp) {
+    auto timed = with_times(call.payload.bytes(), router.now().wall_us / 1000);
+    if (!timed) return respond(failure(timed.error()));
+    call.payload = *std::move(timed);
+    summary = validate_batch(call.payload.bytes());
+  }
   if (!summary) return respond(failure(summary.error()));
   if (const auto& producer = summary->producer; producer) {
     const auto known = check_producer(router, producer->id);
@@ -45,7 +78,8 @@ void serve_append(const Router& router, Call call, Respond respond) {
                         .batch = std::move(call.payload),
                         .summary = *summary,
                         .expected_offset = std::nullopt,
-                        .deadline_monotonic_us = call.deadline_monotonic_us};
+                        .deadline_monotonic_us = call.deadline_monotonic_us,
+                        .comeback = call.from_kafka ? Comeback::kNewEpoch : Comeback::kNewId};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below: exactly one of the two ways uses it.
   auto back = std::make_shared<Respond>(std::move(respond));

@@ -18,6 +18,7 @@
 #include "server/group/requests.h"
 #include "server/router.h"
 #include "server/service/rights.h"
+#include "server/shard/consumer_table.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/frame_codec.h"
@@ -142,7 +143,7 @@ bool StreamsPage::add_after(const net::RoutingTable& table, std::string_view aft
                             const StreamFilter& visible) {
   bool full = false;
   table.visit_after(after, [&](const net::StreamRoute& stream) {
-    full = visible(stream.name) && !add(stream);
+    full = stream.name != kConsumersStream && visible(stream.name) && !add(stream);
     return !full;
   });
   return full;

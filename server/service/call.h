@@ -41,6 +41,9 @@ struct Call {
   Caller caller{};
   // Becomes true when the connection closes: nobody waits for the answer any more. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
+  // The Kafka front end has made it, and has held the caller to its rates. An append then follows
+  // Kafka's rules for forgotten producers and for records without a time.
+  bool from_kafka = false;
 };
 
 // Time limit of requests without a deadline.
@@ -85,7 +88,7 @@ class StreamsPage {
   // fits.
   [[nodiscard]] bool add(const net::StreamRoute& stream);
   // Adds the visible streams whose names sort after `after`, while there is room. Returns true if
-  // there are more.
+  // there are more. The internal stream of the consumer groups is left out.
   [[nodiscard]] bool add_after(const net::RoutingTable& table, std::string_view after,
                                const StreamFilter& visible);
 

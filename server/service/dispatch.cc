@@ -70,6 +70,8 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
       return serve_users(context, call, std::move(respond));
     case Body::kReadGroup:
       return serve_read_group(router, context.facts, call, std::move(respond));
+    case Body::kConsumers:
+      return serve_consumers(context, call, std::move(respond));
     // The session answers these.
     case Body::kHello:
     case Body::kPing:
@@ -129,7 +131,7 @@ void serve_safely(const ServiceContext& context, Call call, const std::shared_pt
   try {
     serve(context, std::move(call), [&context, back, reader = std::move(reader)](Answer answer) {
       add_leader_address(context, answer);
-      if (reader) charge_read(context, *reader, answer);
+      if (reader) charge_read(context, *reader, answer.payload);
       (*back)(std::move(answer));
     });
   } catch (const std::bad_alloc&) {

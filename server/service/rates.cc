@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 
 #include <fmt/format.h>
 #include "raft/base/error.h"
@@ -35,7 +36,7 @@ std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller, Fl
 
 std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& call) {
   const bool writes = call.request.has_append();
-  if (!writes && !call.request.has_read()) return std::nullopt;
+  if (call.from_kafka || (!writes && !call.request.has_read())) return std::nullopt;
   const std::int64_t wait_us = admit_bytes(
       context, call.caller, writes ? Flow::kWrite : Flow::kRead, writes ? call.payload.size() : 0);
   if (wait_us == 0) return std::nullopt;
@@ -49,9 +50,10 @@ std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& 
   return refused;
 }
 
-void charge_read(const ServiceContext& context, const Caller& caller, const Answer& answer) {
+void charge_read(const ServiceContext& context, const Caller& caller,
+                 std::span<const Payload> records) {
   std::uint64_t bytes = 0;
-  for (const Payload& piece : answer.payload) bytes += piece.size();
+  for (const Payload& piece : records) bytes += piece.size();
   const auto users = context.router.users();
   const User* const user = bytes == 0 || users->empty() ? nullptr : acting_user(*users, caller);
   if (user == nullptr || user->read_rate == 0) return;

@@ -4,7 +4,9 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 
+#include "raft/base/payload.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/service/call.h"
@@ -21,6 +23,7 @@ namespace lignum::server {
 [[nodiscard]] std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& call);
 
 // Counts the records in the reply to a read.
-void charge_read(const ServiceContext& context, const Caller& caller, const Answer& answer);
+void charge_read(const ServiceContext& context, const Caller& caller,
+                 std::span<const Payload> records);
 
 }  // namespace lignum::server

@@ -106,7 +106,7 @@ void add_counts(const RecordCounter& counter, Answer& answer) {
   answer.payload.push_back(std::move(message));
 }
 
-Answer encode(const OffsetsOutcome& outcome) {
+Answer encode(const OffsetsOutcome& outcome, TimeUs now) {
   Answer answer;
   wire::OffsetsReply& reply = *answer.response.mutable_offsets();
   reply.set_start_offset(outcome.bounds.start.value());
@@ -114,6 +114,8 @@ Answer encode(const OffsetsOutcome& outcome) {
   if (outcome.offset) reply.set_offset(outcome.offset->value());
   reply.set_closed_time_us(outcome.closed_time);
   if (outcome.bounds.last_append) reply.set_watermark_after_us(*outcome.bounds.last_append);
+  if (outcome.offset_time) reply.set_offset_time_us(*outcome.offset_time);
+  reply.set_now_us(now);
   return answer;
 }
 
@@ -166,13 +168,15 @@ void serve_offsets(const Router& router, const Call& call, Respond respond) {
       .linearizable = wanted.linearizable(),
       .confirm_by_monotonic_us = call.deadline_monotonic_us};
   if (wanted.has_at_us()) request.at = wanted.at_us();
+  if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
   const auto group = find_group(router, request.shard);
   if (!group) return respond(failure(group.error()));
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(*group, [request, back](DataGroup& data_group) {
-    data_group.offsets(request, [back](const std::expected<OffsetsOutcome, Refusal>& outcome) {
-      (*back)(outcome ? encode(*outcome) : failure(outcome.error()));
-    });
+  const auto sent = router.on_group(*group, [&router, request, back](DataGroup& data_group) {
+    data_group.offsets(
+        request, [&router, back](const std::expected<OffsetsOutcome, Refusal>& outcome) {
+          (*back)(outcome ? encode(*outcome, router.now().wall_us) : failure(outcome.error()));
+        });
   });
   if (!sent) (*back)(failure(sent.error()));
 }
@@ -216,8 +220,9 @@ Answer encode(const GroupStatePage& page, const std::string& cluster_key) {
   return answer;
 }
 
-void read(GroupReader& reader, const wire::ReadGroupRequest& wanted, std::int64_t deadline,
+void read(Group& group, const wire::ReadGroupRequest& wanted, std::int64_t deadline,
           const std::string& cluster_key, const std::shared_ptr<Respond>& back) {
+  GroupReader& reader = group.reader_of_all();
   if (wanted.has_batches()) {
     const GroupBatchesRequest request{.after = wanted.batches().after_us(),
                                       .until = wanted.batches().until_us(),
@@ -232,14 +237,17 @@ void read(GroupReader& reader, const wire::ReadGroupRequest& wanted, std::int64_
                           (*back)(page ? encode(*page, cluster_key) : failure(page.error()));
                         });
   }
-  reader.closed_time(deadline,
-                     [back, now = reader.now()](const std::expected<TimeUs, Refusal>& time) {
-                       if (!time) return (*back)(failure(time.error()));
-                       Answer answer;
-                       answer.response.mutable_read_group()->set_closed_time_us(*time);
-                       answer.response.mutable_read_group()->set_now_us(now);
-                       (*back)(std::move(answer));
-                     });
+  reader.closed_time(
+      deadline, [&group, back, now = reader.now()](const std::expected<TimeUs, Refusal>& time) {
+        if (!time) return (*back)(failure(time.error()));
+        Answer answer;
+        answer.response.mutable_read_group()->set_closed_time_us(*time);
+        answer.response.mutable_read_group()->set_now_us(now);
+        if (const auto leader = group.leader()) {
+          answer.response.mutable_read_group()->set_leader_node(leader->value());
+        }
+        (*back)(std::move(answer));
+      });
 }
 
 }  // namespace
@@ -248,9 +256,8 @@ void serve_read_group(const Router& router, const NodeFacts& facts, const Call& 
                       Respond respond) {
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto use = [wanted = call.request.read_group(), deadline = call.deadline_monotonic_us,
-                    cluster_key = facts.cluster_key(), back](Group& group) {
-    read(group.reader_of_all(), wanted, deadline, cluster_key, back);
-  };
+                    cluster_key = facts.cluster_key(),
+                    back](Group& group) { read(group, wanted, deadline, cluster_key, back); };
   const GroupId group(call.request.read_group().group());
   if (group == kMetaGroup) return router.on_meta(use);
   const auto sent = router.on_group(group, use);

@@ -105,6 +105,12 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
       const bool changes = request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
       return Need{.right = changes ? Right::kChangeUsers : Right::kLogin};
     }
+    case Body::kConsumers: {
+      const std::string& name = request.consumers().name();
+      // A list leaves out what the user has no right to.
+      return name.empty() ? Need{.right = Right::kLogin}
+                          : Need{.right = Right::kGroup, .name = name};
+    }
     case Body::kJoin:
     case Body::kToken:
       return Need{.right = Right::kToken};

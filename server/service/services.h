@@ -73,4 +73,8 @@ void serve_remove_node(const Router& router, const Call& call, Respond respond);
 
 void serve_users(const ServiceContext& context, const Call& call, Respond respond);
 
+// Finds, lists and deletes consumer groups, and sets their offsets.
+
+void serve_consumers(const ServiceContext& context, const Call& call, Respond respond);
+
 }  // namespace lignum::server

@@ -104,7 +104,7 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const Lane* lane
   }
   const ProducerVerdict verdict =
       judge_producer(session.batches.empty() ? nullptr : &session, shard.producers.evicted(),
-                     *request.producer, request.record_count);
+                     *request.producer, request.record_count, request.comeback);
   if (const auto* duplicate = std::get_if<ProducerDuplicate>(&verdict)) {
     return DuplicateApplied{.original = duplicate->original};
   }

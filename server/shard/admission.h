@@ -24,6 +24,7 @@ struct AdmissionRequest {
   std::uint32_t record_count = 0;
   std::optional<ProducerStamp> producer;
   std::optional<Offset> expected_offset;
+  Comeback comeback = Comeback::kNewId;
 };
 
 // Propose the batch with this base offset.

@@ -49,12 +49,14 @@ std::int32_t sequence_after(std::int32_t sequence, std::uint32_t records) {
 }
 
 ProducerVerdict judge_producer(const ProducerSession* session, std::optional<ProducerId> evicted,
-                               const ProducerStamp& stamp, std::uint32_t records) {
+                               const ProducerStamp& stamp, std::uint32_t records,
+                               Comeback comeback) {
   if (is_content_id(stamp.id)) {
     if (session == nullptr) return ProducerAccepts{};
     return ProducerDuplicate{.original = session->batches.back()};
   }
   if (session == nullptr) {
+    if (comeback == Comeback::kNewEpoch && stamp.epoch > 0) evicted.reset();
     if (auto error = refuse_unknown(evicted, stamp)) return *std::move(error);
     return ProducerAccepts{};
   }

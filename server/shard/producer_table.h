@@ -51,12 +51,21 @@ struct ProducerDuplicate {
 };
 using ProducerVerdict = std::variant<ProducerAccepts, ProducerDuplicate, Error>;
 
+// What a producer does after a shard has forgotten it.
+enum class Comeback : std::uint8_t {
+  kNewId,
+  // Kafka clients: the same id, with a higher epoch and from sequence 0. A batch is stored twice if
+  // its reply is lost and the producer is forgotten before the retry.
+  kNewEpoch,
+};
+
 // Checks a batch of `records` records against the producer's session. `session` is null if there is
-// none; then the id must be higher than `evicted`. A batch with a content id is accepted if there
-// is no session, else it is a duplicate.
+// none; then the id must be higher than `evicted`, unless `comeback` allows its epoch. A batch with
+// a content id is accepted if there is no session, else it is a duplicate.
 [[nodiscard]] ProducerVerdict judge_producer(const ProducerSession* session,
                                              std::optional<ProducerId> evicted,
-                                             const ProducerStamp& stamp, std::uint32_t records);
+                                             const ProducerStamp& stamp, std::uint32_t records,
+                                             Comeback comeback = Comeback::kNewId);
 
 // The sessions of the idempotent producers of one shard.
 //

@@ -21,7 +21,6 @@ namespace lignum::server {
 
 namespace {
 
-constexpr std::size_t kShardKeyBytes = 13;
 constexpr std::size_t kProducerKeyBytes = 21;
 constexpr std::size_t kShardAt = 9;
 constexpr std::size_t kProducerAt = 13;

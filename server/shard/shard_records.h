@@ -6,6 +6,7 @@
 // big-endian, so keys sort like the numbers and a shard comes before its sessions. The decoders
 // return kCorrupt for every invalid input.
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -16,6 +17,8 @@
 #include "server/shard/shard_state.h"
 
 namespace lignum::server {
+
+inline constexpr std::size_t kShardKeyBytes = 13;
 
 struct StateKey {
   ShardKey shard;

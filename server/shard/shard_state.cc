@@ -22,6 +22,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/shard/append_ages.h"
+#include "server/shard/consumer_table.h"
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_records.h"
 #include "storage/format/checksums.h"
@@ -105,6 +106,8 @@ std::uint32_t version_of_shard_command(Bytes payload) {
     case schema::ShardCommand::kNoteAge:
     case schema::ShardCommand::kCloseGap:
       return 1;
+    case schema::ShardCommand::kConsumers:
+      return kConsumersCommandVersion;
     case schema::ShardCommand::kOpen:
     case schema::ShardCommand::kDrop:
     case schema::ShardCommand::kTrim:
@@ -215,11 +218,25 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       ages_.close_gap(command.close_gap().wall_ahead_us());
       ages_changed_ = true;
       return {};
+    case schema::ShardCommand::kConsumers:
+      return apply_consumers(command.consumers(), entry.header);
     case schema::ShardCommand::BODY_NOT_SET:
       break;
   }
   return fail(Errc::kCorrupt, fmt::format("entry {} is a shard command of an unknown kind",
                                           entry.header.index.value()));
+}
+
+Result<void> ShardState::apply_consumers(const schema::ConsumerCommand& command,
+                                         const EntryHeader& header) {
+  if (command.name().empty() || command.body_case() == schema::ConsumerCommand::BODY_NOT_SET) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} is an unknown command for a consumer group",
+                                            header.index.value()));
+  }
+  if (!shards_.contains(key_of(command))) return {};
+  consumers_.apply(command, header.append_time);
+  newest_batch_ = header.append_time;
+  return {};
 }
 
 void ShardState::note_age(const schema::NoteAge& body) {
@@ -254,6 +271,7 @@ void ShardState::drop(ShardKey key) {
     changed_producers_.emplace(key, producer);
   }
   changed_shards_.insert(key);
+  consumers_.drop(key);
   shards_.erase(found);
 }
 
@@ -283,6 +301,7 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
                                    ? std::nullopt
                                    : std::optional(encode_producer_record(*session))});
   }
+  consumers_.take_changes(writes);
   return writes;
 }
 
@@ -296,6 +315,17 @@ void ShardState::for_each(
       visit(producer_key_text(key, producer), encode_producer_record(session));
     }
   }
+  consumers_.for_each(visit);
+}
+
+Result<void> ShardState::restore_consumers(ShardKey home, std::string_view key,
+                                           std::string_view value) {
+  if (!shards_.contains(home)) {
+    return fail(Errc::kCorrupt, "the record of a consumer group stands without its shard's");
+  }
+  TRY_ASSIGN(added, consumers_.restore(key, value));
+  newest_batch_ = std::max(newest_batch_.value_or(0), added->second.active);
+  return {};
 }
 
 Result<void> ShardState::restore(std::string_view key, std::string_view value) {
@@ -304,6 +334,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
     ages_ = std::move(ages);
     return {};
   }
+  if (const auto home = ConsumerTable::home_of(key)) return restore_consumers(*home, key, value);
   TRY_ASSIGN(parsed, parse_state_key(key));
   const auto found = shards_.find(parsed.shard);
   if (!parsed.producer) {
@@ -326,6 +357,7 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
 
 void ShardState::reset() {
   shards_.clear();
+  consumers_ = {};
   ages_ = {};
   ages_changed_ = false;
   newest_batch_.reset();

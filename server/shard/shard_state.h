@@ -17,6 +17,7 @@
 #include "raft/entry.h"
 #include "server/base/state_machine.h"
 #include "server/shard/append_ages.h"
+#include "server/shard/consumer_table.h"
 #include "server/shard/producer_table.h"
 #include "storage/node/state_store.h"
 
@@ -70,7 +71,7 @@ struct Shard {
 // halts (rule A1).
 //
 // Pairs (server/base/state_machine.h): "ages" -> AgeRecord, "s" stream shard -> ShardRecord, "s"
-// stream shard producer -> ProducerRecord (shard_records.h).
+// stream shard producer -> ProducerRecord (shard_records.h), and those of consumer_table.h.
 class ShardState final : public StateMachine {
  public:
   // Limit for the shards of one group. Further OpenShard commands are refused before they are
@@ -92,18 +93,23 @@ class ShardState final : public StateMachine {
   [[nodiscard]] const Shard* find(ShardKey key) const;
   [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
   [[nodiscard]] const AppendAges& ages() const { return ages_; }
-  // Append time of the newest applied batch of all shards. Empty if there was none.
+  [[nodiscard]] const ConsumerTable& consumers() const { return consumers_; }
+  // Append time of the newest applied batch of all shards, or of a later change of a consumer
+  // group: these age, too. Empty if there was none.
   [[nodiscard]] std::optional<TimeUs> newest_batch() const { return newest_batch_; }
 
  private:
   Result<void> apply_batch(const Entry& entry);
   Result<void> apply_command(const Entry& entry);
+  Result<void> apply_consumers(const schema::ConsumerCommand& command, const EntryHeader& header);
+  Result<void> restore_consumers(ShardKey home, std::string_view key, std::string_view value);
   void note_age(const schema::NoteAge& body);
   void open(const schema::ShardCommand& command);
   void drop(ShardKey key);
 
   const std::size_t sessions_max_;
   std::map<ShardKey, Shard> shards_;
+  ConsumerTable consumers_;
   AppendAges ages_;
   bool ages_changed_ = false;
   std::optional<TimeUs> newest_batch_;

@@ -12,6 +12,6 @@ lignum_test(cli_tests
   LIBRARIES lignum_cli LABELS unit)
 
 lignum_test(cli_verb_tests
-  SOURCES bench_tests.cc fake_client.cc follow_line_tests.cc follow_tests.cc input_file_tests.cc
-    replica_check_tests.cc search_tests.cc user_tests.cc verb_tests.cc
+  SOURCES bench_tests.cc consumer_tests.cc fake_client.cc follow_line_tests.cc follow_tests.cc
+    input_file_tests.cc replica_check_tests.cc search_tests.cc user_tests.cc verb_tests.cc
   LIBRARIES lignum_cli lignum_bench LABELS unit threads)

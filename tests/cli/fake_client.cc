@@ -280,6 +280,36 @@ Result<std::string> FakeClient::set_log_level(std::string_view level) {
   return std::exchange(log_level, std::string(level));
 }
 
+// ---------------------------------------------------------------- consumer groups
+
+Result<std::vector<ConsumerGroup>> FakeClient::list_consumers(std::string_view name) {
+  std::vector<ConsumerGroup> found;
+  for (const auto& [known, group] : consumers) {
+    if (name.empty() || name == known) found.push_back(group);
+  }
+  if (name.empty() || !found.empty()) return found;
+  return fail(Errc::kNotFound, fmt::format("consumer group '{}' does not exist", name));
+}
+
+Result<std::vector<ConsumerOffset>> FakeClient::seek_consumers(const ConsumerSeek& seek,
+                                                               const TailStart& to) {
+  const auto stream = streams.find(seek.stream);
+  if (stream == streams.end()) return no_stream(seek.stream);
+  std::vector<ConsumerOffset> offsets;
+  for (std::uint32_t shard = 0; shard < stream->second.next.size(); ++shard) {
+    if (seek.shard && seek.shard->value() != shard) continue;
+    offsets.push_back({.shard = ShardNumber(shard), .offset = to.offset});
+  }
+  if (!seek.dry_run) calls.push_back(fmt::format("seek {} {}", seek.name, seek.stream));
+  return offsets;
+}
+
+Result<void> FakeClient::forget_consumers(std::string_view name) {
+  TRY(list_consumers(name));
+  consumers.erase(std::string(name));
+  return {};
+}
+
 // ---------------------------------------------------------------- users
 
 Result<std::vector<User>> FakeClient::list_users() {

@@ -51,6 +51,7 @@ class FakeClient final : public Client {
   std::string log_level = "info";
   std::map<std::string, User, std::less<>> users;
   std::map<std::string, Stream, std::less<>> streams;
+  std::map<std::string, ConsumerGroup, std::less<>> consumers;
   std::vector<std::string> calls;
 
   Stream& make(const std::string& name, std::uint32_t shards = 1);
@@ -94,6 +95,11 @@ class FakeClient final : public Client {
   Result<void> remove_user(std::string_view name) override;
   Result<NewKey> add_key(std::string_view user) override;
   Result<void> remove_key(std::string_view user, std::uint32_t number) override;
+  Result<std::vector<ConsumerGroup>> list_consumers(std::string_view name) override;
+  // Moves every shard of the stream, or the chosen one, to `to.offset`.
+  Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
+                                                     const TailStart& to) override;
+  Result<void> forget_consumers(std::string_view name) override;
   Result<std::string> set_log_level(std::string_view level) override;
 
  private:

@@ -102,6 +102,14 @@ TEST_F(Users, HaveRightsOnNamesAndTheirBeginnings) {
   EXPECT_EQ(shop.read_rate, 0U);
 }
 
+TEST_F(Users, HaveRightsOnConsumerGroups) {
+  add_ada();
+  EXPECT_THAT(run({"add", "shop", "--group", "shop-*,audit"}).err, Not(HasSubstr("no stream")));
+  ASSERT_TRUE(run({"set", "shop", "--revoke", "group audit"}).outcome);
+  EXPECT_THAT(client_.users.at("shop").rules, ElementsAre(AccessRule{"group", "shop-*"}));
+  EXPECT_THAT(run({"ls"}).out, HasSubstr("group shop-*"));
+}
+
 TEST_F(Users, AreChangedRuleByRule) {
   add_ada();
   ASSERT_TRUE(

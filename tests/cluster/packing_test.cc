@@ -65,7 +65,7 @@ void expect_answers(const Node& node) {
   EXPECT_EQ(node.logctl({"count", "app", "-g", "serv"}).out, "80000\n");
 }
 
-TEST(PackingNode, AnswersTheSameAndKeepsOlderBuildsOutOnlyOnceItHasPacked) {
+TEST(PackingNode, AnswersTheSameAndKeepsOlderBuildsOutOnceItHasPacked) {
   Node node({.flags = {"--pack=false", "--finders=false"}});
   ASSERT_TRUE(node.start()) << node.errors();
   fill(node);
@@ -73,11 +73,10 @@ TEST(PackingNode, AnswersTheSameAndKeepsOlderBuildsOutOnlyOnceItHasPacked) {
   EXPECT_THAT(node.logctl({"streams", "ls"}).out,
               testing::ContainsRegex("app +1 +80,000 +[0-9.]+ MiB"));
   ASSERT_TRUE(node.terminate());
-  EXPECT_LT(format_of(node), storage::kDataFormatVersionPacked);
   node.set_flags({});
   ASSERT_TRUE(node.start()) << node.errors();
   ASSERT_TRUE(eventually(node, [&] { return has_packed_all(node); })) << node.errors();
-  EXPECT_EQ(format_of(node), storage::kDataFormatVersionPacked);
+  EXPECT_GE(format_of(node), storage::kDataFormatVersionPacked);
   expect_answers(node);
   node.kill();
   EXPECT_EQ(node.logctl({"verify", node.data().string()}).exit_code, 0);

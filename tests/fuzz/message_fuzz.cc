@@ -8,6 +8,7 @@
 #include <span>
 #include <vector>
 
+#include "net/wire/buffers.h"
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -36,7 +37,7 @@ Outcome read(Bytes stream, std::size_t bite) {
   while (!stream.empty()) {
     const std::span<std::byte> room = reader.prepare();
     CHECK(!room.empty());
-    CHECK(reader.capacity() <= (4 * received) + net::MessageReader::kChunkBytes);
+    CHECK(reader.capacity() <= (4 * received) + net::ReadBuffer::kChunkBytes);
     const std::size_t n = std::min({room.size(), stream.size(), bite});
     std::ranges::copy(stream.first(n), room.begin());
     reader.commit(n);

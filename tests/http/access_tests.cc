@@ -63,6 +63,33 @@ class HttpAccessTest : public HttpServiceTest {
   std::unique_ptr<Client> admin;
 };
 
+TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
+  const std::string ada = add("ada", {{.right = "admin"}});
+  const std::string shop = add("shop", {{.right = "group", .names = "shop-*"}});
+  EXPECT_THAT(call("GET", "/metrics", {}, ada).body, Not(HasSubstr("\nlignum_consumer")));
+  ASSERT_TRUE(admin->create_stream("app", {.shards = 1}));
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(admin->append_wait("app", Record()));
+  const TailStart last_two{.kind = TailStart::Kind::kLast, .count = 2};
+  for (const char* name : {"shop-1", "odd\xff", "odd\\xff", "gone"}) {
+    const auto moved = admin->seek_consumers({.name = name, .stream = "app"}, last_two);
+    ASSERT_TRUE(moved) << moved.error().message();
+    EXPECT_EQ(moved->at(0).offset, Offset(3));
+  }
+  ASSERT_TRUE(admin->forget_consumers("gone"));
+  EXPECT_EQ(admin->list_consumers("gone").error().code(), Errc::kNotFound);
+  const ConsumerGroup::Shard shard = admin->list_consumers("shop-1").value().at(0).shards.at(0);
+  EXPECT_EQ(shard.lag_records, 2U);
+  EXPECT_GT(shard.lag_us, 0);
+
+  const std::string all = call("GET", "/metrics", {}, ada).body;
+  EXPECT_EQ(count(all, "\nlignum_consumer_lag_seconds{"), 3U);
+  EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\xff"} 0)"));
+  EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\x5cxff"} 0)"));
+  EXPECT_THAT(call("GET", "/metrics", {}, shop).body,
+              AllOf(HasSubstr(R"(_lag_records{consumer_group="shop-1",stream="app"} 2)"),
+                    HasSubstr("\nlignum_consumer_lag_known 1"), Not(HasSubstr("\"odd"))));
+}
+
 // The address of a route, with the stream in place of "*", and parameters that it needs.
 std::string address_of(const Route& route, std::string_view stream) {
   std::string path(route.path);

@@ -2,7 +2,7 @@
 """Asks a Prometheus server for every expression of the Grafana dashboard.
 
 Fails if an expression has an error or returns nothing. Prometheus must have scraped a cluster that
-took appends for a minute (docs/operating/metrics.md):
+took appends for a minute and has a consumer group (docs/operating/metrics.md):
 
     tests/http/dashboard_check.py http://localhost:9090
 """

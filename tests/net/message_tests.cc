@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/buffers.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
@@ -117,12 +118,12 @@ TEST(Message, AnyCuttingOfTheStreamGivesTheSameMessages) {
   const std::vector<std::size_t> sizes = {0,
                                           1,
                                           100,
-                                          MessageReader::kCopyMax - 1,
-                                          MessageReader::kCopyMax,
+                                          ReadBuffer::kCopyMax - 1,
+                                          ReadBuffer::kCopyMax,
                                           100,
                                           40'000,
-                                          MessageReader::kChunkBytes,
-                                          3 * MessageReader::kChunkBytes,
+                                          ReadBuffer::kChunkBytes,
+                                          3 * ReadBuffer::kChunkBytes,
                                           7,
                                           0,
                                           64'000,
@@ -224,7 +225,7 @@ TEST(Message, LyingLengthsTakeNoMemory) {
       const auto seen = feed(reader, Bytes(bytes).first(kPrefixBytes), [] { return SIZE_MAX; });
       ASSERT_FALSE(seen.has_value());
       EXPECT_EQ(seen.error().code(), Errc::kTooLarge);
-      EXPECT_LE(reader.capacity(), MessageReader::kChunkBytes);
+      EXPECT_LE(reader.capacity(), ReadBuffer::kChunkBytes);
     }
   }
 }
@@ -237,7 +238,7 @@ TEST(Message, MemoryFollowsWhatWasReceived) {
   while (received < bytes.size()) {
     const auto room = reader.prepare();
     const std::size_t fast = std::min(16 * received, std::size_t{1} << 20);
-    EXPECT_LE(reader.capacity(), std::max(4 * received, fast) + MessageReader::kChunkBytes);
+    EXPECT_LE(reader.capacity(), std::max(4 * received, fast) + ReadBuffer::kChunkBytes);
     const std::size_t n = std::min<std::size_t>({room.size(), bytes.size() - received, 10'000});
     std::ranges::copy(Bytes(bytes).subspan(received, n), room.begin());
     reader.commit(n);
@@ -288,7 +289,7 @@ TEST(Message, SmallMessagesReuseTheChunk) {
   }
   MessageReader reader{MessageLimits{}};
   ASSERT_TRUE(feed(reader, stream, [] { return SIZE_MAX; }).has_value());
-  EXPECT_EQ(reader.capacity(), MessageReader::kChunkBytes);
+  EXPECT_EQ(reader.capacity(), ReadBuffer::kChunkBytes);
   const std::byte* const chunk = reader.prepare().data();
   ASSERT_TRUE(feed(reader, stream, [] { return SIZE_MAX; }).has_value());
   EXPECT_EQ(reader.prepare().data(), chunk);
@@ -301,7 +302,7 @@ TEST(Message, WhatWaitsInAGrownBufferStaysWhole) {
   large.mutable_hello()->set_client_name(std::string(250'000, 'x'));
   MessageReader reader{MessageLimits{}};
   ASSERT_TRUE(feed(reader, encode_message(large, {}), [] { return SIZE_MAX; }).has_value());
-  ASSERT_GT(reader.capacity(), 3 * MessageReader::kChunkBytes);
+  ASSERT_GT(reader.capacity(), 3 * ReadBuffer::kChunkBytes);
   Buffer stream;
   std::vector<Seen> expected;
   for (std::uint64_t id = 1; stream.size() < 2 * reader.capacity(); ++id) {
@@ -310,7 +311,7 @@ TEST(Message, WhatWaitsInAGrownBufferStaysWhole) {
     expected.push_back({.id = id, .payload = {}});
   }
   const std::span<std::byte> room = reader.prepare();
-  ASSERT_GT(room.size(), 3 * MessageReader::kChunkBytes);
+  ASSERT_GT(room.size(), 3 * ReadBuffer::kChunkBytes);
   std::ranges::copy(Bytes(stream).first(room.size()), room.begin());
   reader.commit(room.size());
   const auto seen = feed(reader, Bytes(stream).subspan(room.size()), [] { return SIZE_MAX; });
@@ -324,7 +325,7 @@ TEST(Message, AQuietConnectionKeepsASmallChunk) {
   for (std::uint64_t id = 1; id <= 1000; ++id) {
     ASSERT_TRUE(feed(reader, message_bytes(id, 100), [] { return SIZE_MAX; }).has_value());
   }
-  EXPECT_EQ(reader.capacity(), MessageReader::kFirstChunkBytes);
+  EXPECT_EQ(reader.capacity(), ReadBuffer::kFirstChunkBytes);
 }
 
 }  // namespace

@@ -29,6 +29,7 @@
 #include "net/proto/client.pb.h"
 #include "net/rpc/lanes.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/buffers.h"
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
@@ -82,7 +83,7 @@ class BareEcho {
     const int socket = accept(listener_, nullptr, nullptr);
     const int yes = 1;
     setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
-    std::vector<std::byte> buffer(MessageReader::kChunkBytes);
+    std::vector<std::byte> buffer(ReadBuffer::kChunkBytes);
     for (ssize_t n = 0; (n = recv(socket, buffer.data(), buffer.size(), 0)) > 0;) {
       if (send(socket, buffer.data(), static_cast<std::size_t>(n), MSG_NOSIGNAL) != n) break;
     }

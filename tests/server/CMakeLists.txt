@@ -35,6 +35,7 @@ lignum_test(server_work_pool_tests
 lignum_test(server_backup_tests
   SOURCES backup_tests.cc restore_tests.cc
   LIBRARIES lignum_service lignum_sim lignum_peer lignum_restore lignum_backup_edges lignum_app lignum_text
+    lignum_kafka
   LABELS server proof)
 lignum_test(server_crash_tests
   SOURCES crash_tests.cc LIBRARIES lignum_service lignum_sim LABELS server proof)

@@ -129,6 +129,12 @@ const std::map<Body, Kind>& kinds() {
       {Body::kDrainNode,
        kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_drain_node()->set_node(99); })},
       {Body::kAddGroups, kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},
+      // Nobody in these tests has the right `group`.
+      {Body::kConsumers, kind(Asks::kAdmin,
+                              [](auto& r, auto& name, auto) {
+                                r.mutable_consumers()->set_name(name);
+                                r.mutable_consumers()->mutable_forget();
+                              })},
       {Body::kJoin, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_join(); })},
       {Body::kToken, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_token(); })},
       {Body::kReadGroup, kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_read_group(); })},

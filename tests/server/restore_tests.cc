@@ -36,11 +36,15 @@
 #include "server/app.h"
 #include "server/backup/restore_command.h"
 #include "server/group/group_files.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
 #include "server/process/credentials.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/identity_file.h"
+#include "tests/kafka/memory_broker.h"
+#include "tests/kafka/test_client.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_test.h"
 #include "tests/server/sim_cluster.h"
@@ -230,6 +234,28 @@ TEST_F(RestoreTest, NoIdIsGivenOutTwice) {
   EXPECT_EQ(append(*restored, 3, 1, fresh), std::nullopt);
   const auto created = ask(*restored, create_request("new"));
   EXPECT_GT(created.response.create_stream().stream().id(), other + (std::uint64_t{1} << 40));
+}
+
+TEST_F(RestoreTest, ConsumerGroupsKeepTheirOffsetsAndLoseTheirMembers) {
+  using kafka::Code;
+  const auto call = [](SimCluster& to, const auto& request) {
+    kafka::MemoryBroker broker(to.node(0), [&to](std::int64_t us) { to.advance(us); });
+    return kafka::MemoryClient(broker).call(request);
+  };
+  ASSERT_EQ(call(cluster, kafka::FindCoordinator{.group = kafka::kGroup}).error, Code::kNone);
+  const auto member = call(cluster, kafka::join_of());
+  ASSERT_EQ(call(cluster, kafka::sync_of(member)).error, Code::kNone);
+  ASSERT_EQ(first_of(call(cluster, kafka::commit_of(5, member))).error, Code::kNone);
+  back_up();
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  ASSERT_TRUE(restore(*disk));
+  // The seven days begin again, as the retention of records does.
+  const auto restored = serve(disk, std::int64_t{30} * 24 * 3'600'000'000);
+  // Long enough for idle consumer groups to be looked for.
+  restored->advance(130'000'000);
+  EXPECT_EQ(call(*restored, kafka::heartbeat_of(member)).error, Code::kUnknownMemberId);
+  EXPECT_EQ(first_of(call(*restored, kafka::committed_offset())).offset, 5);
+  EXPECT_EQ(first_of(call(*restored, kafka::commit_of(6))).error, Code::kNone);
 }
 
 TEST_F(RestoreTest, MayBeKilledAtAnyWrite) {

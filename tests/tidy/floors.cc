@@ -29,9 +29,9 @@ const Names kPureNet = {"net/routing/",
                         "net/peer/peer_message",
                         "net/peer/snapshot_messages",
                         "net/peer/repair_messages"};
-const Names kServerCore = {"server/access/",   "server/base/",   "server/group/",
-                           "server/meta/",     "server/repair/", "server/replica/",
-                           "server/snapshot/", "server/shard/"};
+const Names kServerCore = {"server/access/",  "server/base/",     "server/consumers/",
+                           "server/group/",   "server/meta/",     "server/repair/",
+                           "server/replica/", "server/snapshot/", "server/shard/"};
 const Names kCompression = {"zstd.h", "lz4.h",    "lz4frame.h", "snappy.h", "snappy-sinksource.h",
                             "zlib.h", "xxhash.h", "isa-l.h",    "isa-l/"};
 

@@ -1,0 +1,173 @@
+#pragma once
+
+// What the client library (client.h) tells about nodes, users and consumer groups.
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum {
+
+struct NodeGroupStat {
+  GroupId group;
+  std::string role;
+  Term term;
+  Index commit, applied, durable, first, last;
+  // The last entry that has arrived of a snapshot. 0 if none is on its way.
+  Index received;
+  // The size of the log, and of the entries that are still needed, as if nothing were packed.
+  std::uint64_t log_bytes = 0, live_bytes = 0;
+  // What the log takes on the disk, and the finders' part of that.
+  std::uint64_t disk_bytes = 0, finder_bytes = 0;
+  std::uint32_t segments = 0, shards = 0;
+  // Segments that still have to get a finder, or to be packed.
+  std::uint32_t waiting_segments = 0;
+  // Node ids of the members that vote, and of those that only receive the log.
+  std::vector<NodeId> voters, learners;
+  std::string damage;
+  // Why the group's log cannot grow now. Empty if it can.
+  std::string trouble;
+};
+
+// What a node has last seen in the place of its backups.
+struct NodeBackupStat {
+  std::string to;
+  std::chrono::milliseconds every{0};
+  // There is a complete backup. `age` counts from its start; without one, from when the node began
+  // to wait for it.
+  bool exists = false;
+  std::chrono::milliseconds age{0};
+  // What the newest backup lacks, what went wrong last on this node, and how far the backup is that
+  // the node is making. Each may be empty.
+  std::string missing, trouble, progress;
+};
+
+struct NodeStat {
+  std::string cluster_id;  // hexadecimal
+  NodeId node;
+  std::string version;
+  std::chrono::milliseconds uptime{0};
+  std::string data_directory;
+  std::uint64_t disk_free_bytes = 0;
+  bool disk_full = false;
+  std::uint64_t resident_bytes = 0;
+  std::chrono::microseconds cpu{0};
+  // How far its wall clock is ahead of those of the other nodes; negative: behind. Empty if it
+  // knows none.
+  std::optional<std::chrono::microseconds> clock_ahead;
+  std::uint32_t connections = 0;
+  // Those of clients without a login.
+  std::uint32_t connections_without_login = 0;
+  // It serves everybody.
+  bool insecure = false;
+  std::uint64_t appended_records = 0, appended_bytes = 0;
+  std::vector<NodeGroupStat> groups;
+  // Empty if the node has no setting backup.to.
+  std::optional<NodeBackupStat> backup{};
+};
+
+struct ClusterMember {
+  NodeId node;
+  // host:port. Empty until the node has reported it.
+  std::string address;
+  // What fails together with it. Empty: nothing was set.
+  std::string zone;
+  // Its replicas are moved to other nodes.
+  bool draining = false;
+};
+
+// A replica that goes from one node to another.
+struct ReplicaMove {
+  GroupId group;
+  NodeId from;
+  NodeId to;
+};
+
+// Allows `right` (read, write, manage or group) on the streams, for `group` on the consumer groups,
+// that `names` describes: one name, or the beginning of names and "*". The right `admin` allows
+// everything and has no names.
+struct AccessRule {
+  std::string right;
+  std::string names;
+  friend bool operator==(const AccessRule&, const AccessRule&) = default;
+};
+
+struct User {
+  std::string name;
+  std::vector<AccessRule> rules;
+  // Bytes per second on each node. 0: no limit.
+  std::uint64_t write_rate = 0, read_rate = 0;
+  struct Key {
+    std::uint32_t number = 0;
+    TimeUs created = 0;
+    TimeUs used = 0;  // last use, to the hour; 0: never
+  };
+  // Set only by list_users().
+  std::vector<Key> keys;
+};
+
+// A key that was just made. Nobody can be shown it again.
+struct NewKey {
+  std::string key;
+  // The public key of the cluster, which login lines contain. Empty if the cluster has none yet.
+  std::string cluster_key;
+};
+
+// Kafka clients that share the shards of streams, and how far they have read (docs/kafka.md). Its
+// texts come from these clients and may contain any bytes.
+struct ConsumerGroup {
+  std::string name;
+  // empty, joining, assigning or stable.
+  std::string state;
+  // How the members share the shards, such as "range".
+  std::string protocol;
+  // Time of the last commit or rebalance; 0 before the first one.
+  TimeUs active = 0;
+  struct Member {
+    std::string id;
+    // Its settings group.instance.id, which may be empty, and client.id.
+    std::string instance, client;
+    std::string host;
+  };
+  std::vector<Member> members{};
+  struct Shard {
+    std::string stream;
+    StreamId stream_id;
+    ShardNumber number;
+    // The next offset to read. Empty if nothing was committed; the lag is unknown then.
+    std::optional<Offset> committed{};
+    // The id of the member that reads it. May be empty.
+    std::string member{};
+    // Why the rest is unknown.
+    std::optional<Error> unavailable{};
+    // The shard has the records [start, next).
+    Offset start{}, next{};
+    // The records that are kept and not read yet, and how long ago the oldest one was appended.
+    std::uint64_t lag_records = 0;
+    TimeUs lag_us = 0;
+  };
+  // Those with an offset or a member, by stream and number.
+  std::vector<Shard> shards{};
+};
+
+// Which offsets of which consumer group to set.
+struct ConsumerSeek {
+  std::string name;
+  std::string stream;
+  // Empty: all shards.
+  std::optional<ShardNumber> shard{};
+  // Only return the offsets.
+  bool dry_run = false;
+};
+
+struct ConsumerOffset {
+  ShardNumber shard;
+  Offset offset;
+};
+
+}  // namespace lignum

@@ -1,0 +1,131 @@
+#pragma once
+
+// The buffers of a connection, whatever its protocol. Each is used by one thread.
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "net/wire/moment.h"
+#include "raft/base/payload.h"
+
+namespace lignum::net {
+
+// The bytes that were received and are not understood yet. Its owner knows where messages end.
+//
+// Small messages share one chunk, which is reused. It starts at kFirstChunkBytes and grows while
+// reads fill it, so a quiet connection needs little memory. A larger message gets its own buffer,
+// which grows with the bytes received and not with the size that was announced: to at most 4 times
+// the bytes received (16 times below one MiB), or the size of the previous message.
+class ReadBuffer {
+ public:
+  static constexpr std::size_t kFirstChunkBytes = std::size_t{4} << 10;
+  static constexpr std::size_t kChunkBytes = std::size_t{64} << 10;
+  static constexpr std::size_t kCopyMax = std::size_t{16} << 10;
+
+  // Each message begins with `prefix_bytes` that tell its size.
+  ReadBuffer(std::size_t prefix_bytes, std::size_t message_bytes_max)
+      : prefix_bytes_(prefix_bytes), message_bytes_max_(message_bytes_max), wanted_(prefix_bytes) {}
+  void set_message_bytes_max(std::size_t bytes) { message_bytes_max_ = bytes; }
+
+  // Returns free space for the next read; never empty.
+  [[nodiscard]] std::span<std::byte> prepare();
+  // `n` bytes were written to the space from prepare().
+  void commit(std::size_t n);
+
+  // Valid until the next prepare() or release().
+  [[nodiscard]] Bytes unread() const { return {buffer_.get() + begin_, filled()}; }
+  // The message at the front has this size. True if all of it is there.
+  [[nodiscard]] bool await(std::size_t bytes);
+  // Returns a part of unread() that may be kept. Below kCopyMax it is a copy, so that it does not
+  // keep the chunk alive.
+  [[nodiscard]] Payload cut(std::size_t at, std::size_t bytes);
+  // Passes over the message that await() has found complete.
+  void pop();
+
+  // Size of the message that is being received, if it needs its own buffer; otherwise 0.
+  [[nodiscard]] std::size_t large_message() const { return wanted_ > kChunkBytes ? wanted_ : 0; }
+  [[nodiscard]] bool empty() const { return begin_ == end_; }
+  // Frees the buffer, so that an idle connection uses no memory. It must be empty().
+  void release();
+  [[nodiscard]] bool holds_buffer() const { return buffer_ != nullptr; }
+  [[nodiscard]] std::size_t capacity() const { return capacity_; }
+
+ private:
+  [[nodiscard]] std::size_t filled() const { return end_ - begin_; }
+  [[nodiscard]] std::size_t chunk_bytes() const;
+  // Moves the unread bytes to the front of a buffer of at least `bytes`. There must not be more
+  // than `bytes` of them.
+  void relocate(std::size_t bytes);
+
+  std::size_t prefix_bytes_;
+  std::size_t message_bytes_max_;
+  // If payloads share the buffer (shared_), it is replaced and never overwritten.
+  std::shared_ptr<std::byte[]> buffer_;
+  bool shared_ = false;
+  std::size_t capacity_ = 0;
+  std::size_t chunk_ = kFirstChunkBytes;
+  // The unread bytes are [begin_, end_).
+  std::size_t begin_ = 0;
+  std::size_t end_ = 0;
+  // Size of the message that begins at begin_, as far as it is known.
+  std::size_t wanted_;
+  // Size of the last complete message.
+  std::size_t proven_ = 0;
+};
+
+// The bytes that are to be sent. Small parts share a buffer, large ones are not copied.
+class SendQueue {
+ public:
+  // Calls `append` with a buffer, to which it appends bytes.
+  template <class Append>
+  void write(Append append) {
+    std::vector<std::byte>& own = open_piece();
+    const std::size_t before = own.size();
+    append(own);
+    bytes_ += own.size() - before;
+  }
+  void add(Payload slice);
+
+  // As Session::output() and Session::sent().
+  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const;
+  void sent(std::size_t bytes);
+
+  [[nodiscard]] std::size_t bytes() const { return bytes_; }
+  // Since the connection was opened.
+  [[nodiscard]] std::uint64_t bytes_sent() const { return bytes_sent_; }
+  void clear();
+  // Frees the buffer that is kept for the next reply.
+  void release_idle() { spare_ = std::vector<std::byte>(); }
+
+ private:
+  // Either an own buffer, to which further small parts are appended, or a payload.
+  struct Piece {
+    std::vector<std::byte> own;
+    Payload shared;
+    [[nodiscard]] Bytes bytes() const { return own.empty() ? shared.bytes() : Bytes(own); }
+  };
+  std::vector<std::byte>& open_piece();
+
+  std::deque<Piece> pieces_;
+  // The buffer of a piece that was sent, reused for the next one.
+  std::vector<std::byte> spare_;
+  // Number of bytes of the first piece that were sent.
+  std::size_t begin_ = 0;
+  std::size_t bytes_ = 0;
+  std::uint64_t bytes_sent_ = 0;
+};
+
+// A counter that should advance, and the time since which it has not.
+struct Progress {
+  std::uint64_t position = 0;
+  std::optional<Moment> since;
+  // True if the counter has not advanced for `deadline`.
+  [[nodiscard]] bool stalled(std::uint64_t now_at, Moment now, Moment deadline);
+};
+
+}  // namespace lignum::net

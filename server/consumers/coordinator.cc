@@ -1,0 +1,279 @@
+#include "server/consumers/coordinator.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/hash_ring.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/base/ports.h"
+#include "server/base/waiters.h"
+#include "server/consumers/membership.h"
+#include "server/replica/replica.h"
+#include "server/replica/upkeep.h"
+#include "server/shard/consumer_table.h"
+#include "server/shard/shard_state.h"
+
+namespace lignum::server {
+
+namespace {
+
+// All consumer groups are looked at together, at most so often.
+constexpr std::int64_t kSweepEveryUs = 50'000;
+// Commands that one round of tidying proposes.
+constexpr std::size_t kTidyCommandsMax = 256;
+// Of the client's name in the id of a member.
+constexpr std::size_t kClientInIdBytesMax = 128;
+
+}  // namespace
+
+std::optional<ConsumersHome> find_home(const net::RoutingTable& table, const std::string& name) {
+  const net::StreamRoute* const stream = table.find(kConsumersStream);
+  if (stream == nullptr) return std::nullopt;
+  const ShardNumber shard = net::shard_of_key(std::as_bytes(std::span(name)),
+                                              static_cast<std::uint32_t>(stream->shards.size()));
+  return ConsumersHome{.key = {.home = {.stream = stream->id, .shard = shard}, .name = name},
+                       .group = stream->shards[shard.value()]};
+}
+
+Coordinator::Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks)
+    : replica_(replica), ports_(ports), state_(state), hooks_(std::move(hooks)) {}
+
+void Coordinator::begin() {
+  end();
+  tidy_at_ = now_us() + kTidyEveryUs;
+  for (const auto& [key, stored] : state_.consumers().groups()) {
+    schema::ConsumerMembers members;
+    if (stored.members.empty() || !members.ParseFromString(stored.members)) continue;
+    settle(lives_.emplace(key, Live{.members = Membership(members, now_us())}).first);
+  }
+}
+
+void Coordinator::end() {
+  ++reign_;
+  for (auto& [key, live] : lives_) live.members.resign();
+  lives_.clear();
+  member_bytes_ = 0;
+  due_at_.reset();
+}
+
+Decision<void> Coordinator::check_serving(ShardKey home) const {
+  if (!replica_.admitting()) return std::unexpected(Denial::kNotCoordinator);
+  if (state_.find(home) == nullptr) return std::unexpected(Denial::kUnavailable);
+  return {};
+}
+
+void Coordinator::settle(Lives::iterator live) {
+  Membership& members = live->second.members;
+  member_bytes_ += members.bytes() - std::exchange(live->second.counted, members.bytes());
+  if (const auto unsaved = members.take_unsaved(now_us())) {
+    // The outcome may come at once, and settles it again.
+    return propose(live->first.home, encode_set_members(live->first, *unsaved),
+                   EntryUse::kTakesSpace, [this, live, reign = reign_](Decision<void> outcome) {
+                     if (reign != reign_) return;
+                     live->second.members.saved(outcome, now_us());
+                     settle(live);
+                   });
+  }
+  if (members.is_over()) {
+    lives_.erase(live);
+  } else if (const auto deadline = members.deadline()) {
+    due_at_ = std::min(due_at_.value_or(*deadline), *deadline);
+    replica_.wake_by(*due_at_);
+  }
+}
+
+void Coordinator::propose(ShardKey home, Payload command, EntryUse use, Tell<void> tell) {
+  if (command.size() > ConsumerTable::kPartBytesMax) return tell(std::unexpected(Denial::kFull));
+  const Result<LogId> id = hooks_.propose(std::move(command), use);
+  if (!id) {
+    const bool leads = replica_.admitting() && id.error().code() != Errc::kNotLeader;
+    return tell(std::unexpected(leads ? Denial::kUnavailable : Denial::kNotCoordinator));
+  }
+  const auto waits = replica_.wait_for(*id, now_us() + kDeadlineUs,
+                                       [this, home, tell = std::move(tell)](Fate fate) mutable {
+                                         if (fate != Fate::kApplied)
+                                           return tell(std::unexpected(Denial::kNotCoordinator));
+                                         if (state_.find(home) == nullptr)
+                                           return tell(std::unexpected(Denial::kNotCoordinator));
+                                         if (!state_.consumers().last_fitted())
+                                           return tell(std::unexpected(Denial::kFull));
+                                         tell({});
+                                       });
+  CHECK(waits.has_value());
+}
+
+void Coordinator::join(const ConsumerKey& key, JoinWish wish, Tell<Generation> tell) {
+  if (const auto serving = check_serving(key.home); !serving) {
+    return tell(std::unexpected(serving.error()));
+  }
+  // Members that join again have a higher limit, so that new ones cannot block a rebalance.
+  const std::size_t limit = wish.member.id().empty() ? kMemberBytesMax : 2 * kMemberBytesMax;
+  if (member_bytes_ + Membership::bytes_of(wish.member) > limit) {
+    return tell(std::unexpected(Denial::kFull));
+  }
+  // The time tells it from the ids of other leaders, and of the cluster before a restore.
+  std::string id = fmt::format("{}-{:x}-{:x}", wish.member.client().substr(0, kClientInIdBytesMax),
+                               ports_.now().wall_us, ++members_made_);
+  const auto live = lives_.try_emplace(key).first;
+  live->second.members.join(std::move(wish), std::move(id), now_us(), std::move(tell));
+  settle(live);
+}
+
+void Coordinator::sync(const ConsumerKey& key, const Claim& claim,
+                       std::vector<Assignment> assignments, Tell<std::string> tell) {
+  if (const auto serving = check_serving(key.home); !serving) {
+    return tell(std::unexpected(serving.error()));
+  }
+  const auto live = lives_.find(key);
+  if (live == lives_.end()) return tell(std::unexpected(Denial::kUnknownMember));
+  live->second.members.sync(claim, std::move(assignments), now_us(), std::move(tell));
+  settle(live);
+}
+
+Decision<void> Coordinator::heartbeat(const ConsumerKey& key, const Claim& claim) {
+  TRY(check_serving(key.home));
+  const auto live = lives_.find(key);
+  if (live == lives_.end()) return std::unexpected(Denial::kUnknownMember);
+  // It only moves a deadline further away, so there is nothing to settle.
+  return live->second.members.heartbeat(claim, now_us());
+}
+
+Decision<void> Coordinator::leave(const ConsumerKey& key, const Claim& claim) {
+  TRY(check_serving(key.home));
+  const auto live = lives_.find(key);
+  if (live == lives_.end()) return std::unexpected(Denial::kUnknownMember);
+  const Decision<void> left = live->second.members.leave(claim, now_us());
+  settle(live);
+  return left;
+}
+
+void Coordinator::commit(const ConsumerKey& key, const Claim& claim,
+                         const CommittedOffsets& offsets, Tell<void> tell) {
+  Decision<void> allowed = check_serving(key.home);
+  if (allowed) {
+    const auto live = lives_.find(key);
+    allowed = live == lives_.end() ? Membership().check_commit(claim, now_us())
+                                   : live->second.members.check_commit(claim, now_us());
+  }
+  if (!allowed || offsets.empty()) return tell(allowed);
+  propose(key.home, encode_commit_offsets(key, offsets), EntryUse::kTakesSpace, std::move(tell));
+}
+
+void Coordinator::forget(const ConsumerKey& key, Tell<void> tell) {
+  when_current([this, key, tell = std::move(tell)](Decision<void> current) mutable {
+    if (!current) return tell(current);
+    const auto live = lives_.find(key);
+    if (live != lives_.end() && live->second.members.phase() != Membership::Phase::kEmpty) {
+      return tell(std::unexpected(Denial::kHasMembers));
+    }
+    if (state_.consumers().find(key) == nullptr) return tell(std::unexpected(Denial::kNotFound));
+    propose(key.home, encode_forget_consumers(key, std::nullopt), EntryUse::kGivesSpaceBack,
+            std::move(tell));
+  });
+}
+
+void Coordinator::when_current(Tell<void> tell) {
+  if (!replica_.admitting()) return tell(std::unexpected(Denial::kNotCoordinator));
+  if (replica_.leads_alone()) return tell({});
+  replica_.confirm_read(now_us() + kDeadlineUs,
+                        [this, tell = std::move(tell)](const Result<void>& confirmed) mutable {
+                          if (confirmed && replica_.admitting()) return tell({});
+                          tell(std::unexpected(Denial::kNotCoordinator));
+                        });
+}
+
+std::optional<ConsumersView> Coordinator::view(const ConsumerKey& key) const {
+  ConsumersView view;
+  if (const auto live = lives_.find(key); live != lives_.end()) {
+    view.phase = live->second.members.phase();
+    view.members = live->second.members.record();
+  }
+  if (const StoredConsumers* const stored = state_.consumers().find(key)) {
+    view.offsets = stored->offsets;
+    view.active = stored->active;
+  }
+  if (view.phase == Membership::Phase::kEmpty && view.offsets.empty()) return std::nullopt;
+  return view;
+}
+
+std::string Coordinator::protocol_type(const ConsumerKey& key) const {
+  const auto live = lives_.find(key);
+  return live == lives_.end() ? std::string() : live->second.members.protocol_type();
+}
+
+std::vector<std::string> Coordinator::names(ShardKey home) const {
+  std::set<std::string> names;
+  const auto collect = [&](const auto& groups, auto counts) {
+    for (auto each = groups.lower_bound({.home = home, .name = {}});
+         each != groups.end() && each->first.home == home; ++each) {
+      if (counts(each->second)) names.insert(each->first.name);
+    }
+  };
+  collect(lives_,
+          [](const Live& live) { return live.members.phase() != Membership::Phase::kEmpty; });
+  collect(state_.consumers().groups(),
+          [](const StoredConsumers& stored) { return !stored.offsets.empty(); });
+  return {names.begin(), names.end()};
+}
+
+std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
+  if (!replica_.admitting()) {
+    // A replica that halts does not report that it has lost the leadership.
+    if (!lives_.empty()) end();
+    return std::nullopt;
+  }
+  if (now.monotonic_us >= tidy_at_) {
+    tidy_at_ = now.monotonic_us + (tidy() ? kTidyEveryUs : Membership::kSaveRetryUs);
+  }
+  if (!due_at_ || now.monotonic_us < *due_at_) return due_at_;
+  due_at_.reset();
+  for (auto each = lives_.begin(); each != lives_.end();) {
+    const auto live = each++;
+    live->second.members.on_timer(now.monotonic_us);
+    settle(live);
+  }
+  if (due_at_) due_at_ = std::max(*due_at_, now.monotonic_us + kSweepEveryUs);
+  return due_at_;
+}
+
+bool Coordinator::tidy() {
+  if (state_.consumers().groups().empty()) return true;
+  const std::optional<TimeUs> idle_since = hooks_.stamped_before(kKeptMs);
+  std::vector<std::pair<ShardKey, Payload>> commands;
+  for (const auto& [key, stored] : state_.consumers().groups()) {
+    if (commands.size() == kTidyCommandsMax) break;
+    if (idle_since && stored.active <= *idle_since && !lives_.contains(key)) {
+      commands.emplace_back(key.home, encode_forget_consumers(key, idle_since));
+      continue;
+    }
+    std::set<StreamId> deleted;
+    std::optional<StreamId> last;
+    for (const auto& [shard, committed] : stored.offsets) {
+      const bool first = std::exchange(last, shard.stream) != shard.stream;
+      if (first && hooks_.is_deleted(shard.stream)) deleted.insert(shard.stream);
+    }
+    if (!deleted.empty()) commands.emplace_back(key.home, encode_forget_streams(key, deleted));
+  }
+  for (auto& [home, command] : commands) {
+    // The next round finds again what fails.
+    propose(home, std::move(command), EntryUse::kGivesSpaceBack, [](Decision<void> /*outcome*/) {});
+  }
+  return commands.size() < kTidyCommandsMax;
+}
+
+}  // namespace lignum::server

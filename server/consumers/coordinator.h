@@ -1,0 +1,135 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/base/ports.h"
+#include "server/consumers/membership.h"
+#include "server/replica/replica.h"
+#include "server/replica/upkeep.h"
+#include "server/shard/consumer_table.h"
+#include "server/shard/shard_state.h"
+
+namespace lignum::server {
+
+// Limit for the name of a consumer group. It may contain any bytes, but must not be empty.
+inline constexpr std::size_t kConsumersNameBytesMax = 1024;
+
+// Where a consumer group lives: the shard that its name selects as a key, and that shard's group.
+struct ConsumersHome {
+  ConsumerKey key;
+  GroupId group;
+};
+// Empty if `table` does not have kConsumersStream.
+[[nodiscard]] std::optional<ConsumersHome> find_home(const net::RoutingTable& table,
+                                                     const std::string& name);
+
+// Everything that is known of a consumer group.
+struct ConsumersView {
+  Membership::Phase phase = Membership::Phase::kEmpty;
+  schema::ConsumerMembers members;
+  CommittedOffsets offsets;
+  // Time of the last commit or rebalance.
+  TimeUs active = 0;
+};
+
+// Serves the consumer groups in the shards of one data group, while this replica leads it.
+//
+// Owned by the data group; called on its lane. Offsets, and the members after each rebalance, go
+// through the group's log (consumer_table.h). Sessions and unfinished rebalances are in memory. A
+// new leader continues with the stored members, so its election causes no rebalance.
+//
+// Every request is denied with kNotCoordinator if this replica does not lead, and with kUnavailable
+// if the shard is not open.
+class Coordinator {
+ public:
+  // Offsets are forgotten after so long without members and commits.
+  static constexpr std::int64_t kKeptMs = std::int64_t{7} * 24 * 3'600'000;
+  // Limit for the memory of all members. Those that join again may reach twice as much.
+  static constexpr std::size_t kMemberBytesMax = std::size_t{32} << 20;
+  // Time limit of a commit, and of a confirmation.
+  static constexpr std::int64_t kDeadlineUs = 5'000'000;
+  static constexpr std::int64_t kTidyEveryUs = 60'000'000;
+
+  struct Hooks {
+    std::function<Result<LogId>(Payload, EntryUse)> propose;
+    // True if it is certain that the stream was deleted.
+    std::function<bool(StreamId)> is_deleted;
+    // As AgeKeeper::appended_before(): by confirmed time, so a wrong clock forgets nothing.
+    std::function<std::optional<TimeUs>(std::int64_t age_ms)> stamped_before;
+  };
+
+  // The references must outlive it.
+  Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks);
+
+  // This replica begins to admit, or does not any more.
+  void begin();
+  void end();
+  // Returns when to call it next, in monotonic microseconds.
+  std::optional<std::int64_t> on_timer(const Now& now);
+
+  // See Membership.
+  void join(const ConsumerKey& key, JoinWish wish, Tell<Generation> tell);
+  void sync(const ConsumerKey& key, const Claim& claim, std::vector<Assignment> assignments,
+            Tell<std::string> tell);
+  [[nodiscard]] Decision<void> heartbeat(const ConsumerKey& key, const Claim& claim);
+  [[nodiscard]] Decision<void> leave(const ConsumerKey& key, const Claim& claim);
+
+  // Replies when the offsets are on a majority of disks.
+  void commit(const ConsumerKey& key, const Claim& claim, const CommittedOffsets& offsets,
+              Tell<void> tell);
+  // Deletes a consumer group without members.
+  void forget(const ConsumerKey& key, Tell<void> tell);
+
+  // Calls `tell` when this replica has confirmed that it still leads. Only then are view() and
+  // names() current: a leader that is cut off would send consumers back to old offsets.
+  void when_current(Tell<void> tell);
+  // Empty if the consumer group has neither members nor offsets.
+  [[nodiscard]] std::optional<ConsumersView> view(const ConsumerKey& key) const;
+  // The protocol type of its members; empty if it has none.
+  [[nodiscard]] std::string protocol_type(const ConsumerKey& key) const;
+  // The consumer groups in a shard, ascending.
+  [[nodiscard]] std::vector<std::string> names(ShardKey home) const;
+
+ private:
+  struct Live {
+    Membership members;
+    // Its part of member_bytes_.
+    std::size_t counted = 0;
+  };
+  using Lives = std::map<ConsumerKey, Live>;
+
+  [[nodiscard]] Decision<void> check_serving(ShardKey home) const;
+  // Called after each change of a membership: stores it, counts it, and sets the timer. Removes it
+  // if it is over.
+  void settle(Lives::iterator live);
+  void propose(ShardKey home, Payload command, EntryUse use, Tell<void> tell);
+  // Forgets idle consumer groups, and the offsets of deleted streams. False if some are left.
+  [[nodiscard]] bool tidy();
+  [[nodiscard]] std::int64_t now_us() const { return ports_.now().monotonic_us; }
+
+  Replica& replica_;
+  Ports& ports_;
+  const ShardState& state_;
+  const Hooks hooks_;
+  // The consumer groups with members.
+  Lives lives_;
+  std::size_t member_bytes_ = 0;
+  // Rises with each end(), so that outcomes from an earlier leadership are ignored.
+  std::uint64_t reign_ = 0;
+  std::uint64_t members_made_ = 0;
+  std::optional<std::int64_t> due_at_;
+  std::int64_t tidy_at_ = 0;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,97 @@
+#include "server/kafka/apis.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string_view>
+#include <utility>
+
+#include "raft/base/payload.h"
+#include "server/access/access_table.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/protocol/topic_messages.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+template <class Request>
+std::shared_ptr<Exchange> decode(std::shared_ptr<Link> link, RequestHeader header, Right right,
+                                 Payload body) {
+  Reader reader(std::move(body), header.version);
+  auto job = std::make_shared<Job<Request>>(std::move(link), std::move(header), right);
+  reader(job->request);
+  return reader.ok() ? std::move(job) : nullptr;
+}
+
+template <class Request>
+constexpr Api api(std::int16_t key, std::string_view name, std::int16_t lowest,
+                  std::int16_t highest, Right right) {
+  return {.key = key,
+          .name = name,
+          .lowest = lowest,
+          .highest = highest,
+          .right = right,
+          .decode = decode<Request>};
+}
+
+// Each ends with the last version before the flexible encoding. librdkafka does not compress unless
+// Produce and FindCoordinator begin at 0, and does not log in unless SaslHandshake does.
+constexpr std::array kApis = {
+    api<Produce>(kProduceKey, "Produce", 0, 7, Right::kWrite),
+    api<Fetch>(kFetchKey, "Fetch", 4, 11, Right::kRead),
+    api<ListOffsets>(2, "ListOffsets", 1, 5, Right::kRead),
+    api<Metadata>(3, "Metadata", 0, 8, Right::kAnyRight),
+    api<OffsetCommit>(8, "OffsetCommit", 1, 7, Right::kRead),
+    api<OffsetFetch>(9, "OffsetFetch", 1, 5, Right::kAnyRight),
+    api<FindCoordinator>(10, "FindCoordinator", 0, 2, Right::kLogin),
+    api<JoinGroup>(11, "JoinGroup", 0, 5, Right::kLogin),
+    api<Heartbeat>(12, "Heartbeat", 0, 3, Right::kLogin),
+    api<LeaveGroup>(13, "LeaveGroup", 0, 3, Right::kLogin),
+    api<SyncGroup>(14, "SyncGroup", 0, 3, Right::kLogin),
+    api<DescribeGroups>(15, "DescribeGroups", 0, 4, Right::kLogin),
+    api<ListGroups>(16, "ListGroups", 0, 2, Right::kLogin),
+    api<SaslHandshake>(17, "SaslHandshake", 0, 1, Right::kNothing),
+    api<ApiVersions>(kApiVersionsKey, "ApiVersions", 0, 3, Right::kNothing),
+    api<CreateTopics>(19, "CreateTopics", 0, 4, Right::kManage),
+    api<DeleteTopics>(20, "DeleteTopics", 0, 3, Right::kManage),
+    api<DeleteRecords>(21, "DeleteRecords", 0, 1, Right::kManage),
+    api<InitProducerId>(22, "InitProducerId", 0, 1, Right::kLogin),
+    api<DescribeConfigs>(32, "DescribeConfigs", 0, 3, Right::kAnyRight),
+    api<AlterConfigs>(33, "AlterConfigs", 0, 1, Right::kManage),
+    api<SaslAuthenticate>(kSaslAuthenticateKey, "SaslAuthenticate", 0, 1, Right::kNothing),
+    api<CreatePartitions>(37, "CreatePartitions", 0, 1, Right::kManage),
+    api<DeleteGroups>(42, "DeleteGroups", 0, 1, Right::kLogin),
+    api<IncrementalAlterConfigs>(44, "IncrementalAlterConfigs", 0, 0, Right::kManage),
+};
+
+}  // namespace
+
+std::span<const Api> apis() { return kApis; }
+
+const Api* find_api(std::int16_t key) {
+  const auto* const found = std::ranges::find(kApis, key, &Api::key);
+  return found == kApis.end() ? nullptr : found;
+}
+
+void serve(Job<ApiVersions>& job) {
+  for (const Api& each : kApis) {
+    job.response.keys.push_back({.key = each.key, .lowest = each.lowest, .highest = each.highest});
+  }
+  if (job.header().version >= 0 && job.header().version <= find_api(kApiVersionsKey)->highest)
+    return;
+  // New clients begin with a version that is too high. They understand a refusal in version 0.
+  job.response.error = Code::kUnsupportedVersion;
+  Writer writer(0);
+  writer(job.header().correlation);
+  writer(job.response);
+  job.reply_with(writer.frame());
+}
+
+}  // namespace lignum::server::kafka

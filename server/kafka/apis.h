@@ -1,0 +1,40 @@
+#pragma once
+
+// The kinds of Kafka requests that Lignum serves.
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string_view>
+
+#include "raft/base/payload.h"
+#include "server/access/access_table.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/protocol/codec.h"
+
+namespace lignum::server::kafka {
+
+inline constexpr std::int16_t kProduceKey = 0;
+inline constexpr std::int16_t kFetchKey = 1;
+inline constexpr std::int16_t kApiVersionsKey = 18;
+inline constexpr std::int16_t kSaslAuthenticateKey = 36;
+
+struct Api {
+  std::int16_t key = 0;
+  std::string_view name;
+  std::int16_t lowest = 0;
+  std::int16_t highest = 0;
+  // Needed on the topics that a request names. A consumer group always needs Right::kGroup.
+  // kNothing: the request is served before the login.
+  Right right = Right::kNothing;
+  // Returns the exchange for a request, not started yet. Null if `body` is malformed.
+  std::shared_ptr<Exchange> (*decode)(std::shared_ptr<Link> link, RequestHeader header, Right right,
+                                      Payload body) = nullptr;
+};
+
+// Exactly these are advertised, by ascending keys.
+[[nodiscard]] std::span<const Api> apis();
+// Null for an unknown key.
+[[nodiscard]] const Api* find_api(std::int16_t key);
+
+}  // namespace lignum::server::kafka

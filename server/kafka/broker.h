@@ -1,0 +1,82 @@
+#pragma once
+
+// What the Kafka front end needs of its node, and what it remembers across connections.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "net/client/call.h"
+#include "net/wire/moment.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/group/meta_group.h"
+#include "server/process/access_log.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server::kafka {
+
+// The leaders of the groups that have no replica on this node. Thread-safe.
+class DistantLeaders {
+ public:
+  static constexpr std::int64_t kFreshUs = 1'000'000;
+
+  // True at most once in kFreshUs for each group: then the caller asks, and calls set().
+  [[nodiscard]] bool is_due(GroupId group, std::int64_t monotonic_us) EXCLUDES(mutex_);
+  void set(GroupId group, std::optional<NodeId> leader) EXCLUDES(mutex_);
+  [[nodiscard]] std::optional<NodeId> get(GroupId group) EXCLUDES(mutex_);
+
+ private:
+  struct Known {
+    std::optional<NodeId> leader;
+    std::int64_t due_at = 0;
+  };
+  Mutex mutex_;
+  std::map<GroupId, Known> known_ GUARDED_BY(mutex_);
+};
+
+// Keeps clients from filling the node's log: each warning once a minute, and only so many different
+// ones. Thread-safe.
+class Warnings {
+ public:
+  static constexpr std::size_t kPerMinuteMax = 30;
+
+  [[nodiscard]] bool is_new(const std::string& text, std::int64_t monotonic_us) EXCLUDES(mutex_);
+
+ private:
+  Mutex mutex_;
+  std::int64_t minute_ GUARDED_BY(mutex_) = 0;
+  std::set<std::string> told_ GUARDED_BY(mutex_);
+};
+
+// The node as a Kafka broker. Owned by App, and shared by all Kafka sessions. The functions are
+// called on any lane and never block.
+struct Broker {
+  const ServiceContext& node;
+  // False while the node starts.
+  std::function<bool()> is_open;
+  // Serves a request of Lignum's own protocol on this node, and logs it as usual.
+  std::function<void(Call, Respond)> serve;
+  // Sends one to the node that can serve it, through the node's own client.
+  std::function<void(net::Call, net::Moment time_limit)> ask_cluster;
+  // False for a node that has been silent for some seconds.
+  std::function<bool(NodeId)> is_alive;
+  // Write to the node's log.
+  std::function<void(const Caller&, const AccessLog::Event&)> note;
+  std::function<void(const std::string&)> warn;
+  // The settings of a stream that a client does not choose.
+  MetaDefaults defaults;
+  // As `logctl stat` shows it.
+  std::string cluster_id;
+
+  DistantLeaders leaders{};
+  Warnings warnings{};
+};
+
+}  // namespace lignum::server::kafka

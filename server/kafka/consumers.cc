@@ -1,0 +1,469 @@
+// The requests of Kafka's consumer groups. The leader of the shard that keeps a consumer group is
+// its coordinator (server/consumers/coordinator.h).
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/consumers/coordinator.h"
+#include "server/consumers/membership.h"
+#include "server/group/data_group.h"
+#include "server/group/group_seat.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/service/rights.h"
+#include "server/shard/consumer_table.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+// Limit for the text that a client stores with an offset.
+constexpr std::size_t kOffsetTextBytesMax = 4096;
+constexpr const char* kConsumerType = "consumer";
+
+template <class T>
+using Told = std::expected<T, Code>;
+
+Code denial_code(Denial denial) {
+  switch (denial) {
+    case Denial::kNotCoordinator:
+      return Code::kNotCoordinator;
+    case Denial::kUnavailable:
+      return Code::kCoordinatorNotAvailable;
+    case Denial::kUnknownMember:
+      return Code::kUnknownMemberId;
+    case Denial::kOtherGeneration:
+      return Code::kIllegalGeneration;
+    case Denial::kRebalancing:
+      return Code::kRebalanceInProgress;
+    case Denial::kFenced:
+      return Code::kFencedInstanceId;
+    case Denial::kNoCommonProtocol:
+      return Code::kInconsistentGroupProtocol;
+    case Denial::kBadTimeout:
+      return Code::kInvalidSessionTimeout;
+    case Denial::kFull:
+      return Code::kGroupMaxSizeReached;
+    case Denial::kHasMembers:
+      return Code::kNonEmptyGroup;
+    case Denial::kNotFound:
+      break;
+  }
+  return Code::kGroupIdNotFound;
+}
+
+template <class T>
+Code code_in(const Told<T>& told) {
+  return told ? Code::kNone : told.error();
+}
+
+// Runs `use` on the lane of the consumer group's coordinator, and `then` on the connection's.
+template <class T>
+void with_coordinator(Exchange& exchange, const std::string& name,
+                      std::move_only_function<void(Coordinator&, const ConsumerKey&, Tell<T>)> use,
+                      std::move_only_function<void(Told<T>)> then) {
+  if (const auto allowed = check_consumers(exchange, name); !allowed) {
+    return then(std::unexpected(allowed.error().code));
+  }
+  const auto home = find_home(exchange.table(), name);
+  if (!home) return then(std::unexpected(Code::kNotCoordinator));
+  auto back = exchange.back<Decision<T>>(
+      [then = std::move(then)](std::optional<Decision<T>> decision) mutable {
+        if (!decision) return then(std::unexpected(Code::kNotCoordinator));
+        if (!*decision) return then(std::unexpected(denial_code(decision->error())));
+        if constexpr (std::is_void_v<T>) {
+          then({});
+        } else {
+          then(std::move(**decision));
+        }
+      });
+  // If the group is not here, `back` reports that.
+  static_cast<void>(exchange.router().on_group(
+      home->group,
+      [key = home->key, use = std::move(use), back = std::move(back)](DataGroup& group) mutable {
+        use(group.coordinator(), key, std::move(back));
+      }));
+}
+
+// `then` gets what is known of the consumer group at this moment; nothing if it does not exist.
+void with_view(Exchange& exchange, const std::string& name,
+               std::move_only_function<void(Told<std::optional<ConsumersView>>)> then) {
+  using View = std::optional<ConsumersView>;
+  with_coordinator<View>(
+      exchange, name,
+      [](Coordinator& coordinator, const ConsumerKey& key, Tell<View> tell) {
+        coordinator.when_current(
+            [&coordinator, key, tell = std::move(tell)](Decision<void> current) mutable {
+              if (!current) return tell(std::unexpected(current.error()));
+              tell(coordinator.view(key));
+            });
+      },
+      std::move(then));
+}
+
+// Some clients send an empty text in place of null.
+std::optional<std::string> instance_in(const auto& request) {
+  return request.instance == "" ? std::nullopt : request.instance;
+}
+
+template <class Request>
+Claim claim_in(const Request& request) {
+  return {
+      .member = request.member, .instance = instance_in(request), .generation = request.generation};
+}
+
+// The shards in an assignment of the type "consumer", for `logctl consumers describe`. Adds at most
+// `room` of them.
+std::vector<ShardKey> shards_in(const std::string& assignment, const net::RoutingTable& table,
+                                std::size_t& room) {
+  ConsumerAssignment decoded;
+  Reader reader(Payload::copy_of(std::as_bytes(std::span(assignment))), 0);
+  reader(decoded);
+  std::vector<ShardKey> shards;
+  for (const auto& topic : decoded.topics) {
+    const net::StreamRoute* const stream = reader.ok() ? table.find(topic.name) : nullptr;
+    for (const std::int32_t partition : topic.partitions) {
+      if (stream == nullptr || room == 0) break;
+      if (const auto shard = shard_of(stream, partition)) shards.push_back(*shard);
+      --room;
+    }
+  }
+  return shards;
+}
+
+void add_all_offsets(const Exchange& exchange, const CommittedOffsets& offsets,
+                     OffsetFetch::Response& response) {
+  const StreamFilter visible =
+      visible_streams(exchange.router(), exchange.broker().node.access, exchange.link().caller);
+  for (const auto& [shard, committed] : offsets) {
+    const net::StreamRoute* const stream = exchange.table().find(shard.stream);
+    if (stream == nullptr || !visible(stream->name)) continue;
+    if (response.topics.empty() || response.topics.back().name != stream->name) {
+      response.topics.push_back({.name = stream->name});
+    }
+    response.topics.back().partitions.push_back(
+        {.partition = static_cast<std::int32_t>(shard.shard.value()),
+         .offset = committed.offset,
+         .text = committed.text});
+  }
+}
+
+void fill_offsets(Job<OffsetFetch>& job, CommittedOffsets offsets) {
+  if (!job.request.topics) return add_all_offsets(job, offsets, job.response);
+  each_partition(
+      job, *job.request.topics, job.response.topics,
+      [&](std::int32_t /*partition*/, OffsetFetch::Response::Partition& answer, ShardKey shard) {
+        const auto found = offsets.find(shard);
+        if (found == offsets.end()) return;
+        answer.offset = found->second.offset;
+        // Once: a request that repeats a partition must not multiply the text.
+        answer.text = std::exchange(found->second.text, {});
+      });
+  for (auto& topic : job.response.topics) {
+    for (OffsetFetch::Response::Partition& answer : topic.partitions) {
+      // As in Kafka, what does not exist has no offset.
+      if (answer.error == Code::kUnknownTopicOrPartition && job.is_sure())
+        answer.error = Code::kNone;
+    }
+  }
+}
+
+std::string state_of(Membership::Phase phase) {
+  switch (phase) {
+    case Membership::Phase::kEmpty:
+      return "Empty";
+    case Membership::Phase::kJoining:
+      return "PreparingRebalance";
+    case Membership::Phase::kAssigning:
+      return "CompletingRebalance";
+    case Membership::Phase::kStable:
+      break;
+  }
+  return "Stable";
+}
+
+void describe_view(const ConsumersView& view, DescribeGroups::Response::Group& answer) {
+  const bool stable = view.phase == Membership::Phase::kStable;
+  answer.state = state_of(view.phase);
+  answer.protocol_type =
+      view.members.members().empty() ? kConsumerType : view.members.protocol_type();
+  if (stable) answer.protocol = view.members.protocol();
+  for (const schema::ConsumerMember& member : view.members.members()) {
+    DescribeGroups::Response::Member out{
+        .member = member.id(), .client = member.client(), .host = "/" + member.host()};
+    if (member.has_instance()) out.instance = member.instance();
+    for (const schema::ConsumerProtocol& protocol : member.protocols()) {
+      if (stable && protocol.name() == answer.protocol) out.data.bytes = protocol.data();
+    }
+    if (stable) out.assignment.bytes = member.assignment();
+    answer.members.push_back(std::move(out));
+  }
+}
+
+using GroupList = std::vector<ListGroups::Response::Group>;
+
+// The consumer groups in these shards, if this replica leads them.
+void list_here(DataGroup& group, std::vector<ShardKey> shards, Tell<GroupList> tell) {
+  if (group.replica().other_leader()) return tell(GroupList());
+  Coordinator& coordinator = group.coordinator();
+  coordinator.when_current([&coordinator, shards = std::move(shards),
+                            tell = std::move(tell)](Decision<void> current) mutable {
+    if (!current) return tell(std::unexpected(current.error()));
+    GroupList list;
+    for (const ShardKey shard : shards) {
+      for (std::string& name : coordinator.names(shard)) {
+        std::string type = coordinator.protocol_type({.home = shard, .name = name});
+        list.push_back({.name = std::move(name),
+                        .protocol_type = type.empty() ? kConsumerType : std::move(type)});
+      }
+    }
+    tell(std::move(list));
+  });
+}
+
+void drop_repeated(std::vector<std::string>& names) {
+  std::set<std::string> seen;
+  std::erase_if(names, [&seen](const std::string& name) { return !seen.insert(name).second; });
+}
+
+}  // namespace
+
+Checked<void> check_consumers(const Exchange& exchange, const std::string& name) {
+  if (name.empty() || name.size() > kConsumersNameBytesMax) {
+    return trouble(Code::kInvalidGroupId,
+                   fmt::format("group.id must have 1 to {} bytes", kConsumersNameBytesMax));
+  }
+  return exchange.check({.right = Right::kGroup, .name = name});
+}
+
+void serve(Job<JoinGroup>& job) {
+  JoinGroup& request = job.request;
+  const Caller& caller = job.link().caller;
+  JoinWish wish{.member = {}, .protocol_type = request.protocol_type, .closed = job.link().closed};
+  schema::ConsumerMember& member = wish.member;
+  member.set_id(request.member);
+  if (const auto instance = instance_in(request)) member.set_instance(*instance);
+  member.set_client(caller.name);
+  member.set_host(caller.address.substr(0, caller.address.rfind(':')));
+  member.set_session_ms(request.session_ms);
+  member.set_rebalance_ms(request.rebalance_ms < 0 ? request.session_ms : request.rebalance_ms);
+  for (JoinGroup::Protocol& protocol : request.protocols) {
+    schema::ConsumerProtocol& out = *member.add_protocols();
+    out.set_name(std::move(protocol.name));
+    out.set_data(std::move(protocol.data.bytes));
+  }
+  with_coordinator<Generation>(
+      job, request.group,
+      [wish = std::move(wish)](Coordinator& coordinator, const ConsumerKey& key,
+                               Tell<Generation> tell) mutable {
+        coordinator.join(key, std::move(wish), std::move(tell));
+      },
+      [&job](Told<Generation> told) {
+        JoinGroup::Response& response = job.response;
+        response.error = code_in(told);
+        response.member = told ? told->member : job.request.member;
+        if (!told) return;
+        response.generation = told->number;
+        response.protocol = std::move(told->protocol);
+        response.leader = std::move(told->leader);
+        for (Generation::Peer& peer : told->peers) {
+          response.members.push_back({.member = std::move(peer.id),
+                                      .instance = std::move(peer.instance),
+                                      .data = {std::move(peer.data)}});
+        }
+      });
+}
+
+void serve(Job<SyncGroup>& job) {
+  std::vector<Assignment> assignments;
+  std::size_t room = Reader::kElementsMax;
+  for (SyncGroup::Part& part : job.request.assignments) {
+    std::vector<ShardKey> shards = shards_in(part.assignment.bytes, job.table(), room);
+    assignments.push_back({.member = std::move(part.member),
+                           .data = std::move(part.assignment.bytes),
+                           .shards = std::move(shards)});
+  }
+  with_coordinator<std::string>(
+      job, job.request.group,
+      [claim = claim_in(job.request), assignments = std::move(assignments)](
+          Coordinator& coordinator, const ConsumerKey& key, Tell<std::string> tell) mutable {
+        coordinator.sync(key, claim, std::move(assignments), std::move(tell));
+      },
+      [&job](Told<std::string> told) {
+        job.response.error = code_in(told);
+        if (told) job.response.assignment.bytes = *std::move(told);
+      });
+}
+
+void serve(Job<Heartbeat>& job) {
+  with_coordinator<void>(
+      job, job.request.group,
+      [claim = claim_in(job.request)](Coordinator& coordinator, const ConsumerKey& key,
+                                      Tell<void> tell) { tell(coordinator.heartbeat(key, claim)); },
+      [&job](const Told<void>& told) { job.response.error = code_in(told); });
+}
+
+void serve(Job<LeaveGroup>& job) {
+  using Left = std::vector<LeaveGroup::Response::Member>;
+  const bool lists = job.header().version >= 3;
+  if (!lists) job.request.members = {{.member = job.request.member}};
+  with_coordinator<Left>(
+      job, job.request.group,
+      [members = std::move(job.request.members)](Coordinator& coordinator, const ConsumerKey& key,
+                                                 Tell<Left> tell) {
+        Left left;
+        for (const LeaveGroup::Member& each : members) {
+          const auto done =
+              coordinator.leave(key, {.member = each.member, .instance = instance_in(each)});
+          if (!done && done.error() <= Denial::kUnavailable)
+            return tell(std::unexpected(done.error()));
+          left.push_back({.member = each.member,
+                          .instance = each.instance,
+                          .error = done ? Code::kNone : denial_code(done.error())});
+        }
+        tell(std::move(left));
+      },
+      [&job, lists](Told<Left> told) {
+        job.response.error = told && !lists ? told->front().error : code_in(told);
+        if (told) job.response.members = *std::move(told);
+      });
+}
+
+void serve(Job<OffsetCommit>& job) {
+  using Answer = OffsetCommit::Response::Partition;
+  CommittedOffsets offsets;
+  each_partition(job, job.request.topics, job.response.topics,
+                 [&offsets](OffsetCommit::Partition& sent, Answer& answer, ShardKey shard) {
+                   if (sent.text.size() > kOffsetTextBytesMax) {
+                     answer.error = Code::kOffsetMetadataTooLarge;
+                   } else {
+                     offsets[shard] = {.offset = sent.offset, .text = std::move(sent.text)};
+                   }
+                 });
+  with_coordinator<void>(
+      job, job.request.group,
+      [claim = claim_in(job.request), offsets = std::move(offsets)](
+          Coordinator& coordinator, const ConsumerKey& key, Tell<void> tell) {
+        coordinator.commit(key, claim, offsets, std::move(tell));
+      },
+      [&job](const Told<void>& told) {
+        if (told) return;
+        const bool full = told.error() == Code::kGroupMaxSizeReached;
+        if (full) job.link().warn("there is no room for its offsets; see 'logctl consumers ls'");
+        for (auto& topic : job.response.topics) {
+          for (Answer& answer : topic.partitions) {
+            answer.error = full ? Code::kInvalidCommitOffsetSize : told.error();
+          }
+        }
+      });
+}
+
+void serve(Job<OffsetFetch>& job) {
+  with_view(job, job.request.group, [&job](Told<std::optional<ConsumersView>> told) {
+    if (told) {
+      // The list of all topics must not lack one that is newer than this node's catalogue.
+      if (!job.request.topics) job.confirm();
+      return job.then(
+          [&job, offsets = *told ? std::move((*told)->offsets) : CommittedOffsets()]() mutable {
+            fill_offsets(job, std::move(offsets));
+          });
+    }
+    job.response.error = told.error();
+    // Version 1 has errors only for partitions.
+    if (job.header().version > 1 || !job.request.topics) return;
+    for (const auto& topic : *job.request.topics) {
+      job.response.topics.push_back({.name = topic.name});
+      for (const std::int32_t partition : topic.partitions) {
+        job.response.topics.back().partitions.push_back(
+            {.partition = partition, .error = told.error()});
+      }
+    }
+  });
+}
+
+void serve(Job<ListGroups>& job) {
+  if (const auto allowed = job.check({.right = Right::kLogin}); !allowed) {
+    job.response.error = allowed.error().code;
+    return;
+  }
+  const net::StreamRoute* const home = job.table().find(kConsumersStream);
+  std::map<GroupId, std::vector<ShardKey>> shards;
+  for (std::uint32_t number = 0; home != nullptr && number < home->shards.size(); ++number) {
+    if (job.router().seat(home->shards[number]) == nullptr) continue;
+    shards[home->shards[number]].push_back({.stream = home->id, .shard = ShardNumber(number)});
+  }
+  const StreamFilter visible =
+      visible_streams(job.router(), job.broker().node.access, job.link().caller, Right::kGroup);
+  for (auto& [group, here] : shards) {
+    auto back =
+        job.back<Decision<GroupList>>([&job, visible](std::optional<Decision<GroupList>> list) {
+          if (!list) return;
+          // The group has no leader, so no node would list its consumer groups.
+          if (!*list) job.response.error = Code::kCoordinatorNotAvailable;
+          for (ListGroups::Response::Group& each : std::move(*list).value_or(GroupList())) {
+            if (visible(each.name)) job.response.groups.push_back(std::move(each));
+          }
+        });
+    static_cast<void>(job.router().on_group(
+        group, [shards = std::move(here), back = std::move(back)](DataGroup& data) mutable {
+          list_here(data, std::move(shards), std::move(back));
+        }));
+  }
+}
+
+void serve(Job<DescribeGroups>& job) {
+  drop_repeated(job.request.groups);
+  job.response.groups.resize(job.request.groups.size());
+  for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
+    DescribeGroups::Response::Group& answer = job.response.groups[i];
+    answer.name = job.request.groups[i];
+    with_view(job, answer.name, [&answer](const Told<std::optional<ConsumersView>>& told) {
+      answer.error = code_in(told);
+      if (told && *told) return describe_view(**told, answer);
+      if (told) answer.state = "Dead";
+    });
+  }
+}
+
+void serve(Job<DeleteGroups>& job) {
+  drop_repeated(job.request.groups);
+  job.response.groups.resize(job.request.groups.size());
+  for (std::size_t i = 0; i < job.request.groups.size(); ++i) {
+    DeleteGroups::Response::Group& answer = job.response.groups[i];
+    answer.name = job.request.groups[i];
+    with_coordinator<void>(
+        job, answer.name,
+        [](Coordinator& coordinator, const ConsumerKey& key, Tell<void> tell) {
+          coordinator.forget(key, std::move(tell));
+        },
+        [&job, &answer](const Told<void>& told) {
+          answer.error = code_in(told);
+          if (told)
+            job.broker().note(job.link().caller,
+                              {.action = "delete consumers", .name = answer.name});
+        });
+  }
+}
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,252 @@
+#include "server/kafka/exchange.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/moment.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/rate_limits.h"
+#include "server/base/ports.h"
+#include "server/kafka/broker.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/meta/stream_settings.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/rates.h"
+#include "server/service/rights.h"
+#include "server/shard/consumer_table.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+// The words of access_table.cc are for `logctl`.
+constexpr const char* kLogInFirst =
+    "log in first: set security.protocol=SASL_SSL and sasl.mechanism=PLAIN, with the name and the "
+    "key of a user";
+
+Code refusal_code(Right right) {
+  if (right == Right::kGroup) return Code::kGroupAuthorizationFailed;
+  return right == Right::kLogin ? Code::kClusterAuthorizationFailed
+                                : Code::kTopicAuthorizationFailed;
+}
+
+Code retry_code(Right right) {
+  const bool of_stream = right != Right::kGroup && right != Right::kLogin;
+  return of_stream ? Code::kLeaderNotAvailable : Code::kCoordinatorNotAvailable;
+}
+
+}  // namespace
+
+bool DistantLeaders::is_due(GroupId group, std::int64_t monotonic_us) {
+  const MutexLock lock(mutex_);
+  Known& known = known_[group];
+  if (monotonic_us < known.due_at) return false;
+  known.due_at = monotonic_us + kFreshUs;
+  return true;
+}
+
+void DistantLeaders::set(GroupId group, std::optional<NodeId> leader) {
+  const MutexLock lock(mutex_);
+  known_[group].leader = leader;
+}
+
+std::optional<NodeId> DistantLeaders::get(GroupId group) {
+  const MutexLock lock(mutex_);
+  return known_[group].leader;
+}
+
+bool Warnings::is_new(const std::string& text, std::int64_t monotonic_us) {
+  const std::int64_t minute = monotonic_us / (60 * net::kSecond);
+  const MutexLock lock(mutex_);
+  if (std::exchange(minute_, minute) != minute) told_.clear();
+  return told_.size() < kPerMinuteMax && told_.insert(text).second;
+}
+
+void Link::warn(std::string_view what) {
+  std::string name = caller.name;
+  std::ranges::replace_if(name, [](char each) { return each < ' ' || each > '~'; }, '?');
+  const std::string text = fmt::format("Kafka client '{}' at {}: {}", name,
+                                       caller.address.substr(0, caller.address.rfind(':')), what);
+  if (broker.warnings.is_new(text, broker.node.router.now().monotonic_us)) broker.warn(text);
+}
+
+void Exchange::start() {
+  table_ = router().table();
+  const auto is_doubtful = [this](const Need& need) {
+    const bool missing = need.right != Right::kGroup && need.right != Right::kLogin &&
+                         table_->find(need.name) == nullptr;
+    return missing || !check_need(router(), broker().node.access, link_->caller, need);
+  };
+  ++open_;
+  if (right_ != Right::kNothing &&
+      (is_doubtful({.right = Right::kLogin}) || std::ranges::any_of(needs(right_), is_doubtful))) {
+    confirm();
+  }
+  then([this] {
+    started_ = true;
+    handle();
+  });
+  one_done();
+}
+
+void Exchange::confirm() {
+  auto checked =
+      check_need(router(), broker().node.access, link_->caller, {.right = Right::kLogin});
+  confirm_refusal(
+      router(), link_->caller, checked ? Error(Errc::kNotFound, {}) : std::move(checked).error(), 0,
+      [] { return Result<void>(); },
+      back<Result<void>>([this](const std::optional<Result<void>>& confirmed) {
+        sure_ = confirmed && (*confirmed || confirmed->error().code() != Errc::kUnavailable);
+        table_ = router().table();
+      }));
+}
+
+void Exchange::one_done() {
+  // A step that begins nothing is followed by the next one at once.
+  while (open_ == 1 && next_) std::exchange(next_, nullptr)();
+  if (--open_ > 0) return;
+  end_wait_ = nullptr;
+  if (own_reply_) {
+    reply_ = std::move(own_reply_);
+    return;
+  }
+  Writer writer(header_.version);
+  writer(header_.correlation);
+  write_response(writer);
+  reply_ = writer.frame();
+}
+
+void Exchange::yield(Task rest) {
+  yielded_ = true;
+  // It is delivered as soon as it is destroyed.
+  static_cast<void>(back<bool>([this, rest = std::move(rest)](std::optional<bool>) mutable {
+    yielded_ = false;
+    rest();
+  }));
+}
+
+void Exchange::hurry() {
+  if (end_wait_) std::exchange(end_wait_, nullptr)();
+}
+
+Checked<void> Exchange::check(const Need& need) const {
+  const Caller& caller = link_->caller;
+  const auto checked = check_need(router(), broker().node.access, caller, need);
+  if (checked) {
+    if (caller.login) note_key_use(router(), *router().users(), *caller.login);
+    return {};
+  }
+  const Error& error = checked.error();
+  if (!sure_ || error.code() == Errc::kUnavailable) {
+    return trouble(retry_code(need.right), "this node cannot say now who may use it; retry");
+  }
+  if (error.code() == Errc::kInvalidArgument) return trouble(Code::kInvalidTopic, error.message());
+  const bool stranger = caller.login == nullptr && !router().users()->empty();
+  std::string message = stranger ? kLogInFirst : error.message();
+  const std::string_view action = right_name(need.right);
+  broker().note(caller, {.action = action.empty() ? "connect" : action,
+                         .name = need.name,
+                         .failure = message,
+                         .refused = true,
+                         .changes = false});
+  return trouble(refusal_code(need.right), std::move(message));
+}
+
+Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) const {
+  TRY(check({.right = right_, .name = name}));
+  if (const auto valid = check_stream_name(name); !valid) {
+    return trouble(Code::kInvalidTopic, valid.error().message());
+  }
+  if (name == kConsumersStream && right_ != Right::kAnyRight) {
+    return trouble(Code::kInvalidTopic,
+                   "this topic is internal and has no records; see 'logctl consumers'");
+  }
+  if (const net::StreamRoute* const stream = table_->find(name)) return stream;
+  if (!sure_)
+    return trouble(Code::kLeaderNotAvailable, "this node cannot say now which topics exist; retry");
+  return trouble(Code::kUnknownTopicOrPartition, fmt::format("topic '{}' does not exist", name));
+}
+
+std::int32_t Exchange::throttle_ms(RateLimits::Flow flow) const {
+  // Longer than this, clients would take it for a failure. The node holds them back by itself.
+  constexpr std::int64_t kThrottleMostMs = 10'000;
+  const std::int64_t wait_us = admit_bytes(broker().node, link_->caller, flow, 0);
+  return static_cast<std::int32_t>(
+      std::min((wait_us + net::kMillisecond - 1) / net::kMillisecond, kThrottleMostMs));
+}
+
+void Exchange::ask_node(wire::Request request, Payload payload,
+                        std::move_only_function<void(const wire::Response&)> then) {
+  if (request.deadline_ms() == 0) request.set_deadline_ms(kAskWithin / net::kMillisecond);
+  broker().serve({.request = std::move(request),
+                  .payload = std::move(payload),
+                  .caller = link_->caller,
+                  .closed = link_->closed,
+                  .from_kafka = true},
+                 back<Answer>([then = std::move(then)](std::optional<Answer> answer) mutable {
+                   if (!answer) answer = failure(Error(Errc::kUnknownOutcome, "no reply"));
+                   then(answer->response);
+                 }));
+}
+
+void Exchange::ask_cluster(net::Call call, net::Moment time_limit,
+                           std::move_only_function<void(Result<wire::Response>)> then) {
+  if (call.request.acts_for().empty()) {
+    call.request.set_acts_for(name_to_act_for(*router().users(), link_->caller));
+  }
+  using Result = net::CallResult;
+  call.done = [done = std::make_shared<Back<Result>>(
+                   back<Result>([then = std::move(then)](std::optional<Result> result) mutable {
+                     if (!result)
+                       return then(fail(Errc::kShuttingDown, "the node is shutting down"));
+                     if (result->error) return then(std::unexpected(*result->error));
+                     then(std::move(result->response));
+                   }))](Result result) { (*done)(std::move(result)); };
+  broker().ask_cluster(std::move(call), time_limit);
+}
+
+std::expected<ShardKey, Code> shard_of(const Checked<const net::StreamRoute*>& stream,
+                                       std::int32_t partition) {
+  if (!stream) {
+    // Not all clients know the first code here, but all retry after the second.
+    const Code code = stream.error().code;
+    return std::unexpected(code == Code::kLeaderNotAvailable ? Code::kUnknownTopicOrPartition
+                                                             : code);
+  }
+  if (partition < 0 || static_cast<std::size_t>(partition) >= (*stream)->shards.size()) {
+    return std::unexpected(Code::kUnknownTopicOrPartition);
+  }
+  return ShardKey{.stream = (*stream)->id,
+                  .shard = ShardNumber(static_cast<std::uint32_t>(partition))};
+}
+
+Code code_of(Errc failure) {
+  if (failure == Errc::kNotFound) return Code::kUnknownTopicOrPartition;
+  if (failure == Errc::kTrimmed || failure == Errc::kOffsetOutOfRange)
+    return Code::kOffsetOutOfRange;
+  if (failure == Errc::kPermissionDenied || failure == Errc::kUnauthenticated) {
+    return Code::kTopicAuthorizationFailed;
+  }
+  const bool damage = failure == Errc::kCorrupt || failure == Errc::kIo || failure == Errc::kHalted;
+  return damage ? Code::kKafkaStorageError : Code::kNotLeaderOrFollower;
+}
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,291 @@
+#pragma once
+
+// One request of a Kafka client, from its decoding to its reply, and the means to serve it.
+//
+// Everything here is used on the connection's lane only. Work that runs elsewhere returns its
+// result there, so a handler needs no lock. It never touches a socket or a clock of its own.
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/moment.h"
+#include "net/wire/rpc_session.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/access/rate_limits.h"
+#include "server/base/ports.h"
+#include "server/kafka/broker.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/router.h"
+#include "server/service/call.h"
+#include "server/service/rights.h"
+
+namespace lignum::server::kafka {
+
+// An error for the client. Not every reply has room for the message.
+struct Trouble {
+  Code code = Code::kNone;
+  std::string message{};
+};
+template <class T>
+using Checked = std::expected<T, Trouble>;
+
+[[nodiscard]] inline std::unexpected<Trouble> trouble(Code code, std::string message = {}) {
+  return std::unexpected(Trouble{.code = code, .message = std::move(message)});
+}
+
+// What the requests of one connection share. It may outlive the session.
+struct Link {
+  enum class Login : std::uint8_t {
+    kNone,
+    kAwaitsRequest,  // after SaslHandshake 1
+    kAwaitsToken,    // after SaslHandshake 0: the next frame is the token, without a header
+    kDone,
+  };
+  // A batch of an idempotent producer that was refused, and may be sent again.
+  struct Hole {
+    std::int32_t sequence = 0;
+    Code error = Code::kNone;
+    // Later batches that may still be on their way.
+    std::size_t followers = 0;
+  };
+
+  Broker& broker;
+  // Limits and memory of all connections.
+  const std::shared_ptr<net::RpcSession::Shared> shared;
+  Caller caller;
+  // See ConnectionFacts.
+  const std::string reached_at;
+  const std::shared_ptr<const std::atomic<bool>> closed;
+  net::Inbox<Task> inbox;
+
+  Login login = Login::kNone;
+  std::map<std::pair<ShardKey, ProducerId>, Hole> holes{};
+  // A compressed batch was checked since the lane last served others.
+  bool has_unpacked = false;
+  // After a reply that was empty for lack of memory: no fetch begins before this monotonic time.
+  std::int64_t fetch_from_us = 0;
+  // Nothing waits any more: the node stops, or the client has said goodbye.
+  bool draining = false;
+  // No further request is served. The connection is closed after the replies so far.
+  bool hanging_up = false;
+
+  // Tells the operator what is wrong with this client.
+  void warn(std::string_view what);
+};
+
+// A request that is being served. It is answered when its handler, and everything that the handler
+// has begun through this class, has ended. So no path can forget the reply.
+//
+// Owned by the session, and by what it waits for. Callbacks may refer to it by reference.
+class Exchange : public std::enable_shared_from_this<Exchange> {
+ public:
+  // Time limit of a request to another node, and of a confirmation.
+  static constexpr net::Moment kAskWithin = 5 * net::kSecond;
+
+  // Hands one result from any thread to the connection's lane. If it is destroyed without a call,
+  // the result is empty: the group is not on this node, or has just left.
+  template <class T>
+  class Back {
+   public:
+    using Then = std::move_only_function<void(std::optional<T>)>;
+    Back(std::shared_ptr<Exchange> exchange, Then then)
+        : exchange_(std::move(exchange)), then_(std::move(then)) {}
+    Back(Back&&) noexcept = default;
+    Back& operator=(Back&&) = delete;
+    Back(const Back&) = delete;
+    Back& operator=(const Back&) = delete;
+    ~Back() {
+      if (exchange_) deliver(std::nullopt);
+    }
+    void operator()(T value) { deliver(std::move(value)); }
+
+   private:
+    void deliver(std::optional<T> value) {
+      const std::shared_ptr<Link> link = exchange_->link_;
+      link->inbox.put([exchange = std::move(exchange_), then = std::move(then_),
+                       value = std::move(value)]() mutable {
+        then(std::move(value));
+        exchange->one_done();
+      });
+    }
+    std::shared_ptr<Exchange> exchange_;
+    Then then_;
+  };
+
+  // `right` is needed on the streams that the request names.
+  Exchange(std::shared_ptr<Link> link, RequestHeader header, Right right)
+      : link_(std::move(link)), header_(std::move(header)), right_(right) {}
+  virtual ~Exchange() = default;
+  Exchange(const Exchange&) = delete;
+  Exchange& operator=(const Exchange&) = delete;
+
+  // ---- For the session.
+
+  // Runs the handler. If this node's catalogue would refuse something, or lacks a stream, group 0
+  // is asked first: the user or the stream may be new.
+  void start();
+  // True once the handler has passed on all that it was sent; a later request cannot overtake it.
+  [[nodiscard]] bool passed_on() const { return started_ && !yielded_; }
+  // Null until the request is answered. Empty if the client expects no reply.
+  [[nodiscard]] std::vector<Payload>* reply() { return reply_ ? &*reply_ : nullptr; }
+  // Ends a wait for records.
+  void hurry();
+
+  // ---- For handlers.
+
+  [[nodiscard]] Link& link() const { return *link_; }
+  [[nodiscard]] Broker& broker() const { return link_->broker; }
+  [[nodiscard]] const Router& router() const { return link_->broker.node.router; }
+  [[nodiscard]] const RequestHeader& header() const { return header_; }
+  [[nodiscard]] std::int64_t now_us() const { return router().now().monotonic_us; }
+  // The same until confirm() is done.
+  [[nodiscard]] const net::RoutingTable& table() const { return *table_; }
+
+  // False if table() or the users may be out of date, because group 0 has not answered.
+  [[nodiscard]] bool is_sure() const { return sure_; }
+  // Whether the client has what it needs. A refusal is logged. If it may be out of date, the code
+  // is one that clients retry.
+  [[nodiscard]] Checked<void> check(const Need& need) const;
+  // Returns the stream if the client has the right of this request on it.
+  [[nodiscard]] Checked<const net::StreamRoute*> find_stream(const std::string& name) const;
+  // The milliseconds for which the client should pause, because its user is above the rate.
+  [[nodiscard]] std::int32_t throttle_ms(RateLimits::Flow flow) const;
+
+  // Returns where to send a result. `then` gets it on the lane.
+  template <class T>
+  [[nodiscard]] Back<T> back(Back<T>::Then then) {
+    ++open_;
+    return Back<T>(shared_from_this(), std::move(then));
+  }
+  // Calls `next` when everything that was begun so far has ended, in place of the reply.
+  void then(Task next) { next_ = std::move(next); }
+  // Lets the lane serve others, and then calls `rest`. Later requests wait for it.
+  void yield(Task rest);
+  // hurry() calls this, at most once.
+  void on_hurry(Task end_wait) { end_wait_ = std::move(end_wait); }
+  // Sets the reply, which is otherwise the handler's response.
+  void reply_with(std::vector<Payload> pieces) { own_reply_ = std::move(pieces); }
+
+  // Serves a request of Lignum's own protocol on this node, with the rights of the client.
+  void ask_node(wire::Request request, Payload payload,
+                std::move_only_function<void(const wire::Response&)> then);
+  // Sends one to the node that can serve it, and retries as `call` says. It is for the client's
+  // user, unless it names Caller::kNode.
+  void ask_cluster(net::Call call, net::Moment time_limit,
+                   std::move_only_function<void(Result<wire::Response>)> then);
+  // Makes table() and the users current.
+  void confirm();
+
+ private:
+  // The rights that the request needs.
+  [[nodiscard]] virtual std::vector<Need> needs(Right on_streams) const = 0;
+  virtual void handle() = 0;
+  virtual void write_response(Writer& writer) = 0;
+  void one_done();
+
+  const std::shared_ptr<Link> link_;
+  const RequestHeader header_;
+  const Right right_;
+  Router::TablePtr table_;
+  bool sure_ = true;
+  bool started_ = false;
+  bool yielded_ = false;
+  // What was begun and has not ended.
+  std::size_t open_ = 0;
+  Task next_;
+  Task end_wait_;
+  std::optional<std::vector<Payload>> own_reply_;
+  std::optional<std::vector<Payload>> reply_;
+};
+
+// An exchange with its messages. Its handler is the overload of serve() in handlers.h.
+template <class Request>
+class Job final : public Exchange {
+ public:
+  using Exchange::Exchange;
+
+  Request request;
+  Request::Response response;
+
+ private:
+  // All requests use the same names for the fields that name streams and consumer groups.
+  [[nodiscard]] std::vector<Need> needs(Right on_streams) const override {
+    std::vector<Need> needs;
+    const auto add = [&needs](Right right, const auto& list) {
+      for (const auto& each : list) {
+        if constexpr (requires { each.name; }) {
+          needs.push_back({.right = right, .name = each.name});
+        } else {
+          needs.push_back({.right = right, .name = each});
+        }
+      }
+    };
+    if constexpr (requires { request.topics.has_value(); }) {
+      if (request.topics) add(on_streams, *request.topics);
+    } else if constexpr (requires { request.topics; }) {
+      add(on_streams, request.topics);
+    }
+    if constexpr (requires { request.resources; }) add(on_streams, request.resources);
+    if constexpr (requires { request.groups; }) add(Right::kGroup, request.groups);
+    if constexpr (requires { request.group; }) {
+      needs.push_back({.right = Right::kGroup, .name = request.group});
+    }
+    return needs;
+  }
+  void handle() override { serve(*this); }
+  void write_response(Writer& writer) override { writer(response); }
+};
+
+// Returns a shard of a stream that find_stream() has returned, or its error.
+[[nodiscard]] std::expected<ShardKey, Code> shard_of(const Checked<const net::StreamRoute*>& stream,
+                                                     std::int32_t partition);
+
+// The code for a failure of Lignum's own protocol, where the client should find the shard's leader
+// again and retry unless the failure is final.
+[[nodiscard]] Code code_of(Errc failure);
+
+// Gives `response` the topics and partitions of `request`, in the same order, and calls
+// `visit(asked, answer, shard)` for each partition that exists and is allowed. The others get their
+// errors. The answers stay where they are.
+template <class Topics, class Answers, class Visit>
+void each_partition(Exchange& exchange, Topics& request, Answers& response, Visit visit) {
+  response.resize(request.size());
+  for (std::size_t t = 0; t < request.size(); ++t) {
+    const auto stream = exchange.find_stream(request[t].name);
+    response[t].name = request[t].name;
+    response[t].partitions.resize(request[t].partitions.size());
+    for (std::size_t p = 0; p < request[t].partitions.size(); ++p) {
+      auto& asked = request[t].partitions[p];
+      auto& answer = response[t].partitions[p];
+      if constexpr (requires { asked.partition; }) {
+        answer.partition = asked.partition;
+      } else {
+        answer.partition = asked;
+      }
+      if (const auto shard = shard_of(stream, answer.partition)) {
+        visit(asked, answer, *shard);
+      } else {
+        answer.error = shard.error();
+      }
+    }
+  }
+}
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,366 @@
+// Kafka clients read. Batches are sent as they are stored.
+
+#include <algorithm>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <limits>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/moment.h"
+#include "net/wire/server_session.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/access/access_table.h"
+#include "server/access/rate_limits.h"
+#include "server/group/data_group.h"
+#include "server/group/requests.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/service/rates.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+using Fetched = Fetch::Response::Partition;
+using Read = std::expected<ReadOutcome, Refusal>;
+
+constexpr std::size_t kFetchBytesMax = std::size_t{8} << 20;
+// The limit while connections hold half of their memory. Such a reply is always sent.
+constexpr std::size_t kFetchBytesLeast = std::size_t{64} << 10;
+// The pause of a client that gets nothing for lack of memory.
+constexpr std::int32_t kNoMemoryMs = 200;
+// Shards that are read together.
+constexpr std::size_t kReadsAtOnceMax = 8;
+constexpr std::int32_t kWaitMostMs = 60'000;
+// A group looks at all its waiting reads at each of their deadlines, so these fall on a grid.
+constexpr net::Moment kDeadlineGrid = 50 * net::kMillisecond;
+
+std::size_t size_from(std::int32_t bytes) { return static_cast<std::size_t>(std::max(bytes, 0)); }
+
+// Serves one Fetch request. It looks at the ends of all its shards, and waits there if none has
+// news. Then it reads those with news, in the order of the request, until the reply is full. It
+// repeats both while it has fewer bytes than the client wants.
+class Fetching : public std::enable_shared_from_this<Fetching> {
+ public:
+  explicit Fetching(Job<Fetch>& job)
+      : job_(job), shared_(job.link().shared), memory_(shared_->memory) {}
+
+  void begin() {
+    std::set<ShardKey> seen;
+    each_partition(job_, job_.request.topics, job_.response.topics,
+                   [&](const Fetch::Partition& asked, Fetched& answer, ShardKey shard) {
+                     if (!seen.insert(shard).second) {
+                       answer.error = Code::kInvalidRequest;
+                     } else if (asked.offset < 0) {
+                       answer.error = Code::kOffsetOutOfRange;
+                     } else {
+                       add_part(asked, answer, shard);
+                     }
+                   });
+    limit_ = std::min(size_from(job_.request.bytes_max), kFetchBytesMax);
+    const net::Moment wait = std::min(job_.request.wait_ms, kWaitMostMs) * net::kMillisecond;
+    std::size_t asked = 0;
+    for (const auto& topic : job_.request.topics) asked += topic.partitions.size();
+    // Errors are reported at once.
+    if (job_.request.bytes_min > 0 && parts_.size() == asked) deadline_ = job_.now_us() + wait;
+    if (deadline_ > 0 && wait >= 2 * kDeadlineGrid) deadline_ -= deadline_ % kDeadlineGrid;
+    job_.on_hurry([weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->stop_waiting();
+    });
+    look();
+  }
+
+ private:
+  struct Part {
+    ShardKey shard;
+    GroupId group;
+    // The first offset that the reply does not have.
+    Offset next;
+    // What the client takes of it, less what the reply has.
+    std::size_t room = 0;
+    Fetched* answer = nullptr;
+    [[nodiscard]] bool has_news() const {
+      return answer->error == Code::kNone && std::cmp_greater(answer->watermark, next.value());
+    }
+  };
+
+  void add_part(const Fetch::Partition& asked, Fetched& answer, ShardKey shard) {
+    const GroupId group = job_.table().find(shard.stream)->shards[shard.shard.value()];
+    by_group_[group].push_back(parts_.size());
+    parts_.push_back({.shard = shard,
+                      .group = group,
+                      .next = Offset(static_cast<std::uint64_t>(asked.offset)),
+                      .room = size_from(asked.bytes_max),
+                      .answer = &answer});
+  }
+
+  [[nodiscard]] ReadRequest request_for(const Part& part) const {
+    return {.shard = part.shard,
+            .from = part.next,
+            .close = std::nullopt,
+            .confirm_by_monotonic_us = job_.now_us() + Exchange::kAskWithin};
+  }
+
+  // Notes the bounds of the shard, or the error.
+  void note(const Part& part, const std::optional<Read>& read) {
+    Fetched& answer = *part.answer;
+    const auto bounds = !read ? std::nullopt : *read ? (*read)->bounds : read->error().bounds;
+    if (bounds) {
+      answer.watermark = answer.stable_offset = static_cast<std::int64_t>(bounds->next.value());
+      answer.start_offset = static_cast<std::int64_t>(bounds->start.value());
+    }
+    if (read && *read) return;
+    complete_ = true;
+    // Records that are already in the reply count. The next request meets the error again.
+    if (!answer.records.pieces.empty()) return;
+    answer.error = read ? code_of(read->error().error.code()) : Code::kNotLeaderOrFollower;
+    // Older clients do not know the code.
+    if (answer.error == Code::kKafkaStorageError && job_.header().version < 6) {
+      answer.error = Code::kNotLeaderOrFollower;
+    }
+  }
+
+  void look() {
+    if (job_.link().draining) deadline_ = 0;
+    called_off_ = std::make_shared<std::atomic<bool>>(false);
+    looking_ = parts_.size();
+    for (const auto& [group, indexes] : by_group_) {
+      std::vector<std::pair<ReadRequest, Exchange::Back<Read>>> reads;
+      reads.reserve(indexes.size());
+      for (const std::size_t index : indexes) {
+        ReadRequest request = request_for(parts_[index]);
+        request.deadline_monotonic_us = deadline_;
+        request.bounds_only = true;
+        request.called_off = called_off_;
+        reads.emplace_back(std::move(request),
+                           job_.back<Read>([this, index](const std::optional<Read>& read) {
+                             note(parts_[index], read);
+                             --looking_;
+                             call_off();
+                           }));
+      }
+      // If the group is not here, each of them reports that.
+      static_cast<void>(
+          job_.router().on_group(group, [reads = std::move(reads)](DataGroup& data) mutable {
+            for (auto& [request, back] : reads) data.read(request, std::move(back));
+          }));
+    }
+    job_.then([self = shared_from_this()] {
+      // The deadline has passed, or too many reads wait.
+      if (std::ranges::none_of(self->parts_, &Part::has_news)) self->complete_ = true;
+      self->read_from(0);
+    });
+  }
+
+  // Frees the places of the reads that still wait: a group has only so many.
+  void call_off() {
+    if (looking_ == 0 || called_off_->exchange(true) || deadline_ == 0) return;
+    for (const auto& [group, indexes] : by_group_) {
+      std::vector<ShardKey> shards;
+      shards.reserve(indexes.size());
+      for (const std::size_t index : indexes) shards.push_back(parts_[index].shard);
+      static_cast<void>(
+          job_.router().on_group(group, [shards = std::move(shards)](DataGroup& data) {
+            for (const ShardKey shard : shards) data.wake_reads(shard);
+          }));
+    }
+  }
+
+  void stop_waiting() {
+    call_off();
+    deadline_ = 0;
+  }
+
+  // Reads the next few parts with news.
+  void read_from(std::size_t index) {
+    const net::MemoryBudget& budget = shared_->memory;
+    if (!budget.has_room(budget.bytes_max() / 2)) limit_ = std::min(limit_, kFetchBytesLeast);
+    std::size_t planned = bytes_;
+    std::size_t reserved = 0;
+    wave_.clear();
+    for (; index < parts_.size() && !full_ && wave_.size() < kReadsAtOnceMax; ++index) {
+      const Part& part = parts_[index];
+      if (!part.has_news()) continue;
+      if (planned >= limit_ && planned > 0) break;
+      ReadRequest request = request_for(part);
+      request.bytes_max = std::max<std::size_t>(1, std::min(part.room, limit_ - planned));
+      planned += request.bytes_max;
+      reserved += expected_bytes(part, request.bytes_max);
+      full_ = !has_memory(reserved);
+      if (full_) break;
+      memory_.set(bytes_ + reserved);
+      auto back = job_.back<Read>([this, place = wave_.size()](std::optional<Read> read) {
+        wave_[place].second = std::move(read);
+      });
+      wave_.emplace_back(index, std::nullopt);
+      static_cast<void>(job_.router().on_group(
+          part.group, [request, back = std::move(back)](DataGroup& data) mutable {
+            data.read(request, std::move(back));
+          }));
+    }
+    job_.then([self = shared_from_this(), index] { self->after_wave(index); });
+  }
+
+  // A guess, so that reads on their way count in the budget. A read returns at least one batch.
+  [[nodiscard]] static std::size_t expected_bytes(const Part& part, std::size_t bytes_max) {
+    constexpr std::size_t kRecordBytes = std::size_t{4} << 10;
+    constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
+    const std::uint64_t records =
+        static_cast<std::uint64_t>(part.answer->watermark) - part.next.value();
+    return std::min(records, std::max(bytes_max, kBatchBytes) / kRecordBytes) * kRecordBytes;
+  }
+
+  void after_wave(std::size_t next_index) {
+    memory_.set(bytes_);
+    // What was read before the memory ran short is still of use.
+    const bool was_short = std::exchange(full_, false);
+    for (auto& [index, read] : wave_) {
+      Part& part = parts_[index];
+      note(part, read);
+      if (read && *read) take(part, (*read)->batches);
+      // The reply cannot have all that there is.
+      if (part.has_news()) complete_ = true;
+    }
+    full_ = full_ || was_short;
+    complete_ = complete_ || full_;
+    if (!wave_.empty()) return read_from(next_index);
+    const bool enough = bytes_ >= std::min(size_from(job_.request.bytes_min), limit_);
+    if (complete_ || enough || job_.now_us() >= deadline_) return finish();
+    look();
+  }
+
+  void take(Part& part, std::vector<Entry>& batches) {
+    std::vector<Payload>& taken = part.answer->records.pieces;
+    for (Entry& batch : batches) {
+      const std::size_t size = batch.payload.size();
+      // The first batch of a partition may exceed its limit, and that of the reply all limits.
+      if (size > part.room && !taken.empty()) return;
+      full_ = full_ || (bytes_ > 0 && bytes_ + size > limit_) || !has_memory(size);
+      if (full_) return;
+      if (job_.header().version < 10 && is_zstd(batch)) {
+        if (taken.empty()) part.answer->error = Code::kUnsupportedCompressionType;
+        complete_ = true;
+        return;
+      }
+      bytes_ += size;
+      memory_.set(bytes_);
+      part.room -= std::min(part.room, size);
+      part.next = batch.header.base_offset + batch.header.record_count;
+      taken.push_back(std::move(batch.payload));
+    }
+  }
+
+  [[nodiscard]] static bool is_zstd(const Entry& batch) {
+    const auto header = parse_batch_header(batch.payload.bytes());
+    return header && header->codec() == Codec::kZstd;
+  }
+
+  // The larger a reply is, the more memory it must leave to others, up to a quarter. So readers
+  // that do not take their replies stop neither writers nor those who read less.
+  [[nodiscard]] bool has_memory(std::size_t size) const {
+    constexpr std::size_t kLeftForOthers = 256;
+    const net::MemoryBudget& budget = shared_->memory;
+    const std::size_t total = bytes_ + size;
+    const std::size_t left = std::min(kLeftForOthers * total, budget.bytes_max() / 4);
+    return total <= kFetchBytesLeast || budget.has_room(size + left) ||
+           (budget.held() == 0 && budget.has_room(size));
+  }
+
+  void finish() {
+    for (auto& topic : job_.response.topics) {
+      const bool has_records = std::ranges::any_of(
+          topic.partitions, [](const Fetched& answer) { return !answer.records.pieces.empty(); });
+      if (!has_records) continue;
+      // The right may have been taken away meanwhile.
+      const auto allowed = job_.check({.right = Right::kRead, .name = topic.name});
+      for (Fetched& answer : topic.partitions) {
+        if (!allowed) answer = {.partition = answer.partition, .error = allowed.error().code};
+        charge_read(job_.broker().node, job_.link().caller, answer.records.pieces);
+      }
+    }
+    const bool starved = full_ && bytes_ == 0;
+    if (starved) job_.link().fetch_from_us = job_.now_us() + kNoMemoryMs * net::kMillisecond / 2;
+    job_.response.throttle_ms = starved ? kNoMemoryMs : job_.throttle_ms(RateLimits::Flow::kRead);
+  }
+
+  Job<Fetch>& job_;
+  const std::shared_ptr<net::RpcSession::Shared> shared_;
+  net::MemoryShare memory_;
+  // In the order of the request.
+  std::vector<Part> parts_;
+  // Indexes into parts_.
+  std::map<GroupId, std::vector<std::size_t>> by_group_;
+  std::size_t limit_ = 0;
+  // 0: it does not wait.
+  std::int64_t deadline_ = 0;
+  // Of the present look(): the shards that have not replied, and what ends their wait.
+  std::size_t looking_ = 0;
+  std::shared_ptr<std::atomic<bool>> called_off_;
+  // The parts that are being read, and the results.
+  std::vector<std::pair<std::size_t, std::optional<Read>>> wave_;
+  std::size_t bytes_ = 0;
+  // Nothing more fits into the reply.
+  bool full_ = false;
+  // There is no point in waiting for more.
+  bool complete_ = false;
+};
+
+void note_offset(const ListOffsets::Partition& asked, const wire::Response& reply,
+                 ListOffsets::Response::Partition& answer) {
+  const wire::OffsetsReply& found = reply.offsets();
+  if (const auto error = net::failure_of(reply)) {
+    answer.error = code_of(error->code());
+  } else if (asked.time_ms < 0) {
+    const bool latest = asked.time_ms == ListOffsets::kLatest;
+    answer.offset = static_cast<std::int64_t>(latest ? found.watermark() : found.start_offset());
+  } else if (found.has_offset()) {
+    answer.offset = static_cast<std::int64_t>(found.offset());
+    // Java refuses an offset without a time.
+    answer.time_ms = std::max(asked.time_ms, found.offset_time_us() / net::kMillisecond);
+  }
+}
+
+}  // namespace
+
+void serve(Job<Fetch>& job) { std::make_shared<Fetching>(job)->begin(); }
+
+void serve(Job<ListOffsets>& job) {
+  static constexpr std::int64_t kLastMs = std::numeric_limits<TimeUs>::max() / net::kMillisecond;
+  each_partition(job, job.request.topics, job.response.topics,
+                 [&job](const ListOffsets::Partition& asked,
+                        ListOffsets::Response::Partition& answer, ShardKey shard) {
+                   if (asked.time_ms < ListOffsets::kEarliest) {
+                     answer.error = Code::kUnsupportedVersion;
+                     return;
+                   }
+                   wire::Request request;
+                   wire::OffsetsRequest& offsets = *request.mutable_offsets();
+                   offsets.set_stream(shard.stream.value());
+                   offsets.set_shard(shard.shard.value());
+                   // A program that reads up to the end must not miss what was just acknowledged.
+                   offsets.set_linearizable(true);
+                   if (asked.time_ms >= 0)
+                     offsets.set_at_us(std::min(asked.time_ms, kLastMs) * net::kMillisecond);
+                   job.ask_node(std::move(request), {},
+                                [&asked, &answer](const wire::Response& reply) {
+                                  note_offset(asked, reply, answer);
+                                });
+                 });
+}
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,64 @@
+#pragma once
+
+// The handlers: one function for each kind of Kafka request. Each fills in `job.response`, at once
+// or through what it begins on the job (exchange.h). docs/design/0021-kafka.md says why they reply
+// as they do.
+
+#include <functional>
+#include <string>
+
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/protocol/topic_messages.h"
+
+namespace lignum::server::kafka {
+
+// apis.cc
+void serve(Job<ApiVersions>& job);
+
+// login.cc
+void serve(Job<SaslHandshake>& job);
+void serve(Job<SaslAuthenticate>& job);
+
+// metadata.cc
+void serve(Job<Metadata>& job);
+void serve(Job<FindCoordinator>& job);
+// Creates a stream, and logs that. Calls `then` when its shards take records: a client that expects
+// no replies would lose its first ones otherwise.
+void create_stream(Exchange& exchange, wire::CreateStreamRequest wish,
+                   std::move_only_function<void(Result<wire::CreateStreamReply>)> then);
+
+// produce.cc
+void serve(Job<InitProducerId>& job);
+void serve(Job<Produce>& job);
+
+// fetch.cc
+void serve(Job<Fetch>& job);
+void serve(Job<ListOffsets>& job);
+
+// topics.cc
+void serve(Job<CreateTopics>& job);
+void serve(Job<DeleteTopics>& job);
+void serve(Job<CreatePartitions>& job);
+void serve(Job<DeleteRecords>& job);
+void serve(Job<DescribeConfigs>& job);
+void serve(Job<AlterConfigs>& job);
+void serve(Job<IncrementalAlterConfigs>& job);
+
+// consumers.cc
+void serve(Job<JoinGroup>& job);
+void serve(Job<SyncGroup>& job);
+void serve(Job<Heartbeat>& job);
+void serve(Job<LeaveGroup>& job);
+void serve(Job<OffsetCommit>& job);
+void serve(Job<OffsetFetch>& job);
+void serve(Job<ListGroups>& job);
+void serve(Job<DescribeGroups>& job);
+void serve(Job<DeleteGroups>& job);
+// Whether the name is valid, and the client may use this consumer group.
+[[nodiscard]] Checked<void> check_consumers(const Exchange& exchange, const std::string& name);
+
+}  // namespace lignum::server::kafka

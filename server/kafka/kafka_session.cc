@@ -1,0 +1,304 @@
+#include "server/kafka/kafka_session.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/wire/buffers.h"
+#include "net/wire/moment.h"
+#include "net/wire/rpc_session.h"
+#include "net/wire/server_session.h"
+#include "net/wire/session.h"
+#include "raft/base/payload.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/access/rate_limits.h"
+#include "server/base/ports.h"
+#include "server/kafka/apis.h"
+#include "server/kafka/broker.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/service/dispatch.h"
+#include "server/service/rates.h"
+#include "server/service/rights.h"
+#include "storage/format/byte_order.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+constexpr std::size_t kLengthBytes = sizeof(std::int32_t);
+// Kept for logs and consumer groups: never more than this of what a client calls itself.
+constexpr std::size_t kClientBytesMax = 128;
+
+// Larger requests must leave a quarter of the memory to others. Most clients send 1 MiB at most.
+constexpr std::size_t kUsualBytesMax = std::size_t{2} << 20;
+// While memory is short, a client that holds some and makes no progress is not waited for long.
+constexpr net::Moment kShortStall = 5 * net::kSecond;
+
+// After SaslHandshake 0 the token comes without a header. Returns it as the body of a request.
+Payload as_authenticate_body(const Payload& token) {
+  Writer writer(0);
+  for (const std::byte each : token.bytes()) writer(static_cast<std::int8_t>(each));
+  return writer.frame().front();
+}
+
+}  // namespace
+
+KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shared> shared,
+                           const net::ConnectionFacts& facts, std::move_only_function<void()> wake)
+    : link_(new Link{.broker = broker,
+                     .shared = std::move(shared),
+                     .caller = {.address = facts.peer,
+                                .name = {},
+                                .local = facts.local,
+                                .encrypted = facts.encrypted},
+                     .reached_at = facts.reached_at,
+                     .closed = facts.closed,
+                     .inbox = net::Inbox<Task>(std::move(wake))}),
+      share_(link_->shared->memory),
+      input_(kLengthBytes, kProduceBytesMax) {
+  ++*link_->shared->without_login;
+}
+
+KafkaSession::~KafkaSession() {
+  link_->inbox.close();
+  if (stranger_) --*link_->shared->without_login;
+}
+
+bool KafkaSession::wants_read() const {
+  if (link_->hanging_up || waiting_.size() + running_.size() >= kOpenMax ||
+      open_bytes_ >= kOpenBytesMax || output_.bytes() >= kOutputBytesMax) {
+    return false;
+  }
+  // A client that expects no replies may close at once. Its batches must be passed on before the
+  // end of the connection is seen.
+  const bool passing_on =
+      !running_.empty() && running_.back().produces && !running_.back().exchange->passed_on();
+  return !passing_on && (waiting_.empty() || waiting_.back().header.key != kProduceKey);
+}
+
+void KafkaSession::commit(std::size_t bytes) {
+  input_.commit(bytes);
+  if (input_.large_message() == 0 || input_.capacity() <= net::ReadBuffer::kChunkBytes) return;
+  account();
+  const net::MemoryBudget& budget = link_->shared->memory;
+  if (input_.capacity() > kUsualBytesMax ? !is_memory_short() : budget.has_room(0)) return;
+  break_off("there is no memory for its request; other connections hold it");
+  // No read is under way now, so the buffer can go at once.
+  input_ = net::ReadBuffer(kLengthBytes, kProduceBytesMax);
+  account();
+}
+
+bool KafkaSession::is_memory_short() const {
+  const net::MemoryBudget& budget = link_->shared->memory;
+  return !budget.has_room(budget.bytes_max() / 4);
+}
+
+bool KafkaSession::advance() {
+  link_->has_unpacked = false;
+  for (Task& task : link_->inbox.collect()) task();
+  // Each request is started or stops the reading, so the others of the lane get their turn.
+  std::size_t steps = 0;
+  for (send_replies(); steps < 2 * kOpenMax && (start_next() || receive()); ++steps) send_replies();
+  account();
+  return steps == 2 * kOpenMax;
+}
+
+bool KafkaSession::receive() {
+  if (!wants_read() || !input_.await(kLengthBytes)) return false;
+  const auto size = load_be<std::int32_t>(input_.unread());
+  if (!admit_size(input_.unread().subspan(kLengthBytes), size)) return false;
+  const auto bytes = static_cast<std::size_t>(size);
+  if (!input_.await(kLengthBytes + bytes)) return false;
+  const Payload frame = input_.cut(kLengthBytes, bytes);
+  input_.pop();
+  ++received_;
+  Waiting request;
+  if (link_->login == Link::Login::kAwaitsToken) {
+    request = {.header = {.key = kSaslAuthenticateKey, .client = link_->caller.name},
+               .body = as_authenticate_body(frame)};
+  } else {
+    Reader reader(frame, 0);
+    reader(request.header);
+    if (!reader.ok()) {
+      break_off("it has sent something that is not a request");
+      return false;
+    }
+    request.body = reader.rest();
+  }
+  // The buffer of a large request would stay until the next one.
+  if (input_.empty() && input_.capacity() > kRequestBytesMax) input_.release();
+  open_bytes_ += request.body.size();
+  waiting_.push_back(std::move(request));
+  return true;
+}
+
+bool KafkaSession::admit_size(Bytes start, std::int32_t size) {
+  const Broker& broker = link_->broker;
+  if (!broker.is_open()) {
+    // Clients try another node.
+    link_->hanging_up = true;
+    return false;
+  }
+  if (size >= 0 && static_cast<std::size_t>(size) <= kStrangerBytesMax) return true;
+  const bool produces =
+      start.size() < sizeof(kProduceKey) || load_be<std::int16_t>(start) == kProduceKey;
+  const std::size_t limit = produces ? kProduceBytesMax : kRequestBytesMax;
+  if (size < 0 || static_cast<std::size_t>(size) > limit) {
+    break_off(fmt::format("it announces a request of {} bytes; the limit is {}", size, limit));
+  } else if (!is_trusted() && is_stranger()) {
+    break_off(fmt::format("it sends more than {} bytes without a login", kStrangerBytesMax));
+  }
+  return !broken_;
+}
+
+bool KafkaSession::is_stranger() const {
+  const ServiceContext& node = link_->broker.node;
+  return !check_access(*node.router.users(), node.access, link_->caller, Right::kLogin, {});
+}
+
+bool KafkaSession::start_next() {
+  if (waiting_.empty() || link_->hanging_up || output_.bytes() >= kOutputBytesMax) return false;
+  if (!running_.empty()) {
+    const Running& last = running_.back();
+    const bool overlaps = last.produces && waiting_.front().header.key == kProduceKey;
+    if (!overlaps || !last.exchange->passed_on()) return false;
+  }
+  throttled_ = !is_within_rate(waiting_.front());
+  if (throttled_) return false;
+  Waiting request = std::move(waiting_.front());
+  waiting_.pop_front();
+  start(std::move(request));
+  return true;
+}
+
+// As in Kafka, a user above its rate is delayed and never refused (KIP-219).
+bool KafkaSession::is_within_rate(const Waiting& next) {
+  const bool writes = next.header.key == kProduceKey;
+  if (!writes && next.header.key != kFetchKey) return true;
+  if (!writes && link_->broker.node.router.now().monotonic_us < link_->fetch_from_us) return false;
+  return admit_bytes(link_->broker.node, link_->caller,
+                     writes ? RateLimits::Flow::kWrite : RateLimits::Flow::kRead,
+                     writes ? next.body.size() : 0) == 0;
+}
+
+void KafkaSession::start(Waiting request) {
+  const RequestHeader& header = request.header;
+  const std::size_t bytes = request.body.size();
+  link_->shared->requests.fetch_add(1, std::memory_order_relaxed);
+  link_->caller.name.assign(header.client, 0, kClientBytesMax);
+  const Api* const api = find_api(header.key);
+  const bool known =
+      api != nullptr && header.version >= api->lowest && header.version <= api->highest;
+  if (!known && header.key != kApiVersionsKey) {
+    open_bytes_ -= bytes;
+    return refuse_unknown(header);
+  }
+  auto exchange = api->decode(link_, header, api->right, std::move(request.body));
+  if (exchange == nullptr) {
+    return break_off(
+        fmt::format("its request {} in version {} is malformed, or has more than {} parts",
+                    api->name, header.version, Reader::kElementsMax));
+  }
+  running_.push_back({.exchange = exchange, .bytes = bytes, .produces = header.key == kProduceKey});
+  exchange->start();
+}
+
+// Clients that ask for the versions first never get here. There is no reply that all requests
+// understand, so this is the shortest one: no client can take it for a success.
+void KafkaSession::refuse_unknown(const RequestHeader& header) {
+  const Api* const api = find_api(header.key);
+  link_->warn(api == nullptr
+                  ? fmt::format("Lignum does not serve requests with key {}", header.key)
+                  : fmt::format("it sends {} in version {}, and Lignum serves {} to {}; let it ask "
+                                "for the versions, or set it to Kafka 2.3",
+                                api->name, header.version, api->lowest, api->highest));
+  Writer writer(0);
+  writer(header.correlation);
+  writer(Code::kUnsupportedVersion);
+  for (Payload& piece : writer.frame()) output_.add(std::move(piece));
+}
+
+void KafkaSession::send_replies() {
+  while (!running_.empty()) {
+    std::vector<Payload>* const reply = running_.front().exchange->reply();
+    if (reply == nullptr) return;
+    for (Payload& piece : *reply) output_.add(std::move(piece));
+    open_bytes_ -= running_.front().bytes;
+    running_.pop_front();
+  }
+}
+
+void KafkaSession::break_off(std::string_view why) {
+  link_->warn(fmt::format("the connection is closed: {}", why));
+  link_->hanging_up = broken_ = true;
+}
+
+void KafkaSession::account() {
+  const std::size_t receiving = input_.large_message() > 0 ? input_.capacity() : 0;
+  share_.set(receiving + open_bytes_ + output_.bytes());
+  if (is_trusted() && std::exchange(stranger_, false)) --*link_->shared->without_login;
+}
+
+void KafkaSession::sent(std::size_t bytes) {
+  const bool was_full = output_.bytes() >= kOutputBytesMax;
+  output_.sent(bytes);
+  account();
+  // Requests may wait for this, and no further byte may come for them.
+  const bool more = !waiting_.empty() || !input_.empty();
+  if (was_full && output_.bytes() < kOutputBytesMax && more) link_->inbox.put([] {});
+}
+
+void KafkaSession::release_idle() {
+  if (input_.empty()) input_.release();
+  output_.release_idle();
+}
+
+bool KafkaSession::on_tick(net::Moment now) {
+  if (throttled_) link_->inbox.put([] {});
+  const net::ServerSession::Options& options = link_->shared->options;
+  const net::Moment patience = is_memory_short() ? kShortStall : options.stall_deadline;
+  // A request that waits at one of our own limits is not the client's fault.
+  if (input_.empty() || !wants_read()) {
+    reading_.since.reset();
+  } else if (reading_.stalled(received_, now,
+                              received_ == 0 ? options.handshake_deadline : patience)) {
+    broken_ = true;
+    return true;
+  }
+  if (output_.bytes() == 0) {
+    writing_.since.reset();
+  } else if (writing_.stalled(output_.bytes_sent(), now, patience)) {
+    break_off("it does not take its replies");
+    return true;
+  }
+  return false;
+}
+
+void KafkaSession::drain() {
+  link_->draining = true;
+  for (const Running& each : running_) each.exchange->hurry();
+}
+
+bool KafkaSession::finished() const {
+  const bool idle = running_.empty() && output_.bytes() == 0;
+  return idle && (link_->hanging_up || (link_->draining && waiting_.empty()));
+}
+
+void KafkaSession::close() {
+  drain();
+  link_->inbox.close();
+}
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,117 @@
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "net/wire/buffers.h"
+#include "net/wire/moment.h"
+#include "net/wire/rpc_session.h"
+#include "net/wire/server_session.h"
+#include "net/wire/session.h"
+#include "raft/base/payload.h"
+#include "server/kafka/broker.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/protocol/codec.h"
+
+namespace lignum::server::kafka {
+
+// The server's end of a Kafka client's connection (docs/kafka.md). See net::Session.
+//
+// Replies leave in the order of the requests. As in Kafka, a request begins when those before it
+// are answered. Only Produce requests overlap, so that their batches share flushes.
+//
+//     bytes ─► ReadBuffer ─► waiting ─ rates ─► running (exchange.h) ─► SendQueue ─► bytes
+//
+// At a limit the session stops reading. Its memory counts in the budget of all connections, by the
+// bytes that have arrived and not by the lengths that were announced. It hangs up only if it cannot
+// reply: the bytes are no request, or too many; the node's log then says why.
+class KafkaSession final : public net::Session {
+ public:
+  // As in Kafka. franz-go fills it.
+  static constexpr std::size_t kProduceBytesMax = std::size_t{100} << 20;
+  static constexpr std::size_t kRequestBytesMax = std::size_t{8} << 20;
+  // For a client that has to log in first.
+  static constexpr std::size_t kStrangerBytesMax = std::size_t{16} << 10;
+  // Limits for the requests without a reply, and for the replies that the client has not taken.
+  static constexpr std::size_t kOpenMax = 64;
+  static constexpr std::size_t kOpenBytesMax = std::size_t{32} << 20;
+  static constexpr std::size_t kOutputBytesMax = std::size_t{64} << 10;
+
+  // `broker` must outlive all calls except that of the destructor.
+  KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shared> shared,
+               const net::ConnectionFacts& facts, std::move_only_function<void()> wake);
+  ~KafkaSession() override;
+
+  [[nodiscard]] bool wants_read() const override;
+  [[nodiscard]] std::span<std::byte> prepare() override { return input_.prepare(); }
+  void commit(std::size_t bytes) override;
+  [[nodiscard]] bool holds_buffer() const override { return input_.holds_buffer(); }
+  void release_idle() override;
+  [[nodiscard]] bool advance() override;
+  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override {
+    return output_.output(pieces);
+  }
+  void sent(std::size_t bytes) override;
+  [[nodiscard]] bool on_tick(net::Moment now) override;
+  void drain() override;
+  [[nodiscard]] bool finished() const override;
+  [[nodiscard]] bool is_trusted() const override { return link_->login == Link::Login::kDone; }
+  [[nodiscard]] bool broken() const override { return broken_; }
+  void close() override;
+
+ private:
+  struct Waiting {
+    RequestHeader header;
+    Payload body;
+  };
+  struct Running {
+    std::shared_ptr<Exchange> exchange;
+    std::size_t bytes = 0;
+    bool produces = false;
+  };
+
+  // Moves the next request from the input to those that wait. False if there is none.
+  [[nodiscard]] bool receive();
+  // False, and hangs up, if the request that begins with `start` is too large.
+  [[nodiscard]] bool admit_size(Bytes start, std::int32_t size);
+  // True if all connections together hold three quarters of their memory.
+  [[nodiscard]] bool is_memory_short() const;
+  // True if the client would have to log in.
+  [[nodiscard]] bool is_stranger() const;
+  // Starts the first request that waits. False if it has to wait longer.
+  [[nodiscard]] bool start_next();
+  [[nodiscard]] bool is_within_rate(const Waiting& next);
+  void start(Waiting request);
+  void refuse_unknown(const RequestHeader& header);
+  void send_replies();
+  void break_off(std::string_view why);
+  // Reports the memory to the budget, and whether the client has a login.
+  void account();
+
+  const std::shared_ptr<Link> link_;
+  net::MemoryShare share_;
+  net::ReadBuffer input_;
+  std::deque<Waiting> waiting_;
+  // Oldest first.
+  std::deque<Running> running_;
+  // Of both.
+  std::size_t open_bytes_ = 0;
+  net::SendQueue output_;
+  // The user is above its rate, or memory is short. The next tick looks again.
+  bool throttled_ = false;
+  bool broken_ = false;
+  // Counted among the connections without a login.
+  bool stranger_ = true;
+  std::uint64_t received_ = 0;
+  net::Progress reading_;
+  net::Progress writing_;
+};
+
+}  // namespace lignum::server::kafka

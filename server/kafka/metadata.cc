@@ -1,0 +1,342 @@
+// Tells Kafka clients where things are: nodes, topics, their leaders, and coordinators.
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/moment.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/base/ports.h"
+#include "server/consumers/coordinator.h"
+#include "server/group/group.h"
+#include "server/group/group_seat.h"
+#include "server/kafka/broker.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/meta/stream_settings.h"
+#include "server/service/rights.h"
+#include "server/settings/options.h"
+#include "server/shard/consumer_table.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+using BrokerInfo = Metadata::Response::Broker;
+using TopicInfo = Metadata::Response::Topic;
+
+// Topics that one Metadata request creates. The client asks again for the others.
+constexpr std::size_t kCreatedAtOnceMax = 32;
+// Stands in the list of all topics for a client without a login, because that reply has no other
+// place for an error. An empty list would say that there is nothing.
+constexpr const char* kLoginWantedTopic = "log-in-with-SASL_SSL";
+
+std::int32_t broker_id(NodeId node) { return static_cast<std::int32_t>(node.value()); }
+
+// Empty if the address of the node is not known.
+std::optional<BrokerInfo> broker_info(const Exchange& exchange, NodeId node) {
+  const auto address = parse_host_port(exchange.broker().node.address_of(node).value_or(""));
+  if (!address) return std::nullopt;
+  const bool everywhere = address->host == "0.0.0.0" || address->host == "::";
+  return BrokerInfo{.node = broker_id(node),
+                    .host = everywhere ? exchange.link().reached_at : address->host,
+                    .port = address->port};
+}
+
+// Asks for the leader of a group that has no replica here, unless that was done a moment ago.
+void look_for_leader(Exchange& exchange, GroupId group) {
+  DistantLeaders& leaders = exchange.broker().leaders;
+  if (exchange.router().seat(group) != nullptr || !leaders.is_due(group, exchange.now_us())) return;
+  net::Call call;
+  call.request.set_acts_for(Caller::kNode);
+  call.request.mutable_read_group()->set_group(group.value());
+  exchange.ask_cluster(std::move(call), DistantLeaders::kFreshUs,
+                       [&leaders, group](const Result<wire::Response>& reply) {
+                         std::optional<NodeId> leader;
+                         if (reply && reply->read_group().has_leader_node()) {
+                           leader = NodeId(reply->read_group().leader_node());
+                         }
+                         leaders.set(group, leader);
+                       });
+}
+
+std::optional<BrokerInfo> leader_info(const Exchange& exchange, GroupId group) {
+  std::optional<NodeId> leader;
+  if (const GroupSeat* const seat = exchange.router().seat(group); seat == nullptr) {
+    leader = exchange.broker().leaders.get(group);
+  } else if (const Group* const seated = seat->group()) {
+    leader = seated->leader();
+  }
+  return leader ? broker_info(exchange, *leader) : std::nullopt;
+}
+
+// The leaders open the shards of a new stream a moment after it was created.
+void await_shards(Exchange& exchange, const wire::StreamInfo& stream,
+                  std::move_only_function<void()> then) {
+  // The last shard of each group: a group opens them in order.
+  std::map<std::uint32_t, std::uint32_t> shards;
+  for (const wire::ShardPlacement& each : stream.shards()) shards[each.group()] = each.shard();
+  if (shards.empty()) return then();
+  const auto left = std::make_shared<std::pair<std::size_t, Task>>(shards.size(), std::move(then));
+  for (const auto& [group, shard] : shards) {
+    net::Call call;
+    call.shard = ShardKey{.stream = StreamId(stream.id()), .shard = ShardNumber(shard)};
+    call.request.set_acts_for(Caller::kNode);
+    wire::OffsetsRequest& offsets = *call.request.mutable_offsets();
+    offsets.set_stream(stream.id());
+    offsets.set_shard(shard);
+    offsets.set_linearizable(true);
+    // If it fails, the group is in trouble that the client will meet anyway.
+    exchange.ask_cluster(std::move(call), 2 * net::kSecond, [left](const Result<wire::Response>&) {
+      if (--left->first == 0) left->second();
+    });
+  }
+}
+
+// Serves one Metadata request, step by step.
+class Description {
+ public:
+  explicit Description(Job<Metadata>& job) : job_(job) {}
+
+  // Lists the topics, and creates those that are missing.
+  void choose_topics() {
+    std::optional<std::vector<std::string>>& names = job_.request.topics;
+    const bool all = !names || (names->empty() && job_.header().version == 0);
+    if (all) return list_all();
+    std::set<std::string> seen;
+    std::erase_if(*names, [&seen](const std::string& name) { return !seen.insert(name).second; });
+    job_.response.topics.resize(names->size());
+    for (std::size_t i = 0; i < names->size(); ++i) choose((*names)[i], job_.response.topics[i]);
+  }
+
+  [[nodiscard]] bool creates() const { return created_ > 0; }
+
+  void look_for_leaders() {
+    for (const TopicInfo& topic : job_.response.topics) {
+      const net::StreamRoute* const stream = stream_of(topic);
+      if (stream == nullptr) continue;
+      for (const GroupId group : stream->shards) {
+        if (groups_.try_emplace(group).second) look_for_leader(job_, group);
+      }
+    }
+  }
+
+  void describe() {
+    const NodeId self(job_.broker().node.facts.node_id);
+    for (const net::NodeRoute& node : job_.table().nodes()) {
+      // Clients that ask every broker would wait for a dead one.
+      if (logged_in_ && job_.broker().is_alive(node.replica.node)) add_broker(node.replica.node);
+    }
+    add_broker(self);
+    for (auto& [group, partition] : groups_) partition = partition_in(group);
+    for (TopicInfo& topic : job_.response.topics) {
+      if (const net::StreamRoute* const stream = stream_of(topic)) {
+        add_partitions(*stream, topic);
+      } else if (topic.error == Code::kNone) {
+        topic.error = Code::kLeaderNotAvailable;
+      }
+    }
+    for (auto& [id, info] : brokers_) job_.response.brokers.push_back(std::move(info));
+    job_.response.cluster = job_.broker().cluster_id;
+    // Every node passes on what only the leader of group 0 can do.
+    job_.response.controller = broker_id(self);
+  }
+
+ private:
+  [[nodiscard]] const net::StreamRoute* stream_of(const TopicInfo& topic) const {
+    return topic.error == Code::kNone ? job_.table().find(topic.name) : nullptr;
+  }
+
+  void list_all() {
+    if (!logged_in_) {
+      const bool refused = logged_in_.error().code == Code::kClusterAuthorizationFailed;
+      job_.response.topics.push_back(
+          {.error = refused ? Code::kTopicAuthorizationFailed : Code::kLeaderNotAvailable,
+           .name = kLoginWantedTopic});
+      return;
+    }
+    const StreamFilter visible =
+        visible_streams(job_.router(), job_.broker().node.access, job_.link().caller);
+    job_.table().visit_after({}, [&](const net::StreamRoute& stream) {
+      if (stream.name != kConsumersStream && visible(stream.name)) {
+        job_.response.topics.push_back({.name = stream.name});
+      }
+      return true;
+    });
+  }
+
+  void choose(const std::string& name, TopicInfo& topic) {
+    topic.name = name;
+    topic.internal = name == kConsumersStream;
+    const auto stream = job_.find_stream(name);
+    if (stream) return;
+    topic.error = stream.error().code;
+    const bool may_create = job_.request.may_create && check_new_stream_name(name) &&
+                            check_need(job_.router(), job_.broker().node.access, job_.link().caller,
+                                       {.right = Right::kWrite, .name = name});
+    if (topic.error != Code::kUnknownTopicOrPartition || !may_create) return;
+    topic.error = Code::kLeaderNotAvailable;
+    if (created_ == kCreatedAtOnceMax) return;
+    ++created_;
+    wire::CreateStreamRequest wish;
+    wish.set_name(name);
+    create_stream(job_, std::move(wish), [&link = job_.link(), &topic](const auto& made) {
+      if (made) {
+        topic.error = Code::kNone;
+      } else {
+        link.warn("topic '" + topic.name + "' was not created: " + made.error().message());
+      }
+    });
+  }
+
+  void add_broker(NodeId node) {
+    auto info = broker_info(job_, node);
+    if (!info) return;
+    const auto nodes = job_.table().nodes();
+    const auto route = std::ranges::find_if(
+        nodes, [node](const net::NodeRoute& each) { return each.replica.node == node; });
+    if (logged_in_ && route != nodes.end() && !route->zone.empty()) info->rack = route->zone;
+    brokers_.emplace(info->node, *std::move(info));
+  }
+
+  // What all partitions in this group have in common.
+  Metadata::Response::Partition partition_in(GroupId group) {
+    Metadata::Response::Partition partition;
+    if (auto leader = leader_info(job_, group)) {
+      partition.leader = leader->node;
+      brokers_.emplace(leader->node, *std::move(leader));
+    } else {
+      partition.error = Code::kLeaderNotAvailable;
+    }
+    const net::GroupRoutes& routes = job_.table().group_routes();
+    if (const auto route = routes.find(group); route != routes.end()) {
+      for (const ReplicaId& each : route->second.replicas) {
+        partition.replicas.push_back(broker_id(each.node));
+      }
+    }
+    if (partition.leader >= 0 && std::ranges::count(partition.replicas, partition.leader) == 0) {
+      partition.replicas.push_back(partition.leader);
+    }
+    for (const std::int32_t node : partition.replicas) {
+      (brokers_.contains(node) ? partition.in_sync : partition.offline).push_back(node);
+    }
+    return partition;
+  }
+
+  void add_partitions(const net::StreamRoute& stream, TopicInfo& topic) {
+    for (const GroupId group : stream.shards) {
+      topic.partitions.push_back(groups_.at(group));
+      topic.partitions.back().partition = static_cast<std::int32_t>(topic.partitions.size() - 1);
+    }
+  }
+
+  Job<Metadata>& job_;
+  const Checked<void> logged_in_ = job_.check({.right = Right::kLogin});
+  std::size_t created_ = 0;
+  std::map<GroupId, Metadata::Response::Partition> groups_;
+  std::map<std::int32_t, BrokerInfo> brokers_;
+};
+
+void refuse_coordinator(Job<FindCoordinator>& job, Trouble why) {
+  job.response.error = why.code;
+  job.response.message = std::move(why.message);
+}
+
+void name_coordinator(Job<FindCoordinator>& job) {
+  const auto home = find_home(job.table(), job.request.group);
+  if (home) look_for_leader(job, home->group);
+  job.then([&job, home] {
+    const auto leader = home ? leader_info(job, home->group) : std::nullopt;
+    if (!leader) {
+      return refuse_coordinator(job, {.code = Code::kCoordinatorNotAvailable,
+                                      .message = "no node serves this consumer group now; retry"});
+    }
+    job.response.node = leader->node;
+    job.response.host = leader->host;
+    job.response.port = leader->port;
+  });
+}
+
+}  // namespace
+
+void create_stream(Exchange& exchange, wire::CreateStreamRequest wish,
+                   std::move_only_function<void(Result<wire::CreateStreamReply>)> then) {
+  net::Call call;
+  *call.request.mutable_create_stream() = std::move(wish);
+  exchange.ask_cluster(
+      std::move(call), Exchange::kAskWithin,
+      [&exchange, then = std::move(then)](const Result<wire::Response>& reply) mutable {
+        if (!reply) return then(std::unexpected(reply.error()));
+        const wire::CreateStreamReply& made = reply->create_stream();
+        if (!made.existed()) {
+          exchange.broker().note(exchange.link().caller,
+                                 {.action = "create stream", .name = made.stream().name()});
+        }
+        await_shards(exchange, made.stream(),
+                     [made, then = std::move(then)]() mutable { then(made); });
+      });
+}
+
+void serve(Job<Metadata>& job) {
+  const auto steps = std::make_shared<Description>(job);
+  steps->choose_topics();
+  job.then([&job, steps] {
+    if (steps->creates()) job.confirm();
+    job.then([&job, steps] {
+      steps->look_for_leaders();
+      job.then([steps] { steps->describe(); });
+    });
+  });
+}
+
+void serve(Job<FindCoordinator>& job) {
+  if (job.request.kind != 0) {
+    const std::string message =
+        job.request.kind == 1 ? "Lignum has no transactions; remove the setting transactional.id"
+                              : "Lignum has no share groups; use a consumer group";
+    job.link().warn(message);
+    // librdkafka retries silently after any other error. This is its default client id.
+    const Code code = job.header().client == "rdkafka" ? Code::kClusterAuthorizationFailed
+                                                       : Code::kInvalidRequest;
+    return refuse_coordinator(job, {.code = code, .message = message});
+  }
+  if (const auto allowed = check_consumers(job, job.request.group); !allowed) {
+    return refuse_coordinator(job, allowed.error());
+  }
+  if (job.table().find(kConsumersStream) != nullptr) return name_coordinator(job);
+  net::Call call;
+  call.request.set_acts_for(Caller::kNode);
+  call.request.mutable_consumers()->mutable_find()->set_create(true);
+  job.ask_cluster(std::move(call), Exchange::kAskWithin,
+                  [&job](const Result<wire::Response>& reply) {
+                    if (!reply) {
+                      const std::string message =
+                          "consumer groups cannot be used yet: " + reply.error().message();
+                      job.link().warn(message);
+                      return refuse_coordinator(
+                          job, {.code = Code::kCoordinatorNotAvailable, .message = message});
+                    }
+                    await_shards(job, reply->consumers().home(), [&job] { job.confirm(); });
+                    job.then([&job] { name_coordinator(job); });
+                  });
+}
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,223 @@
+// Kafka clients write: each batch becomes an append of Lignum's own protocol.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/rate_limits.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/shard/producer_table.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+using Produced = Produce::Response::Partition;
+
+// Limit for the refused batches that a connection remembers.
+constexpr std::size_t kHolesMax = 4096;
+// Where all formats of Kafka have their version.
+constexpr std::size_t kMagicAt = 16;
+// A client with a shorter time limit would hear "unknown" for most batches.
+constexpr std::int32_t kTimeLimitLeastMs = 1000;
+
+struct Batch {
+  ShardKey shard;
+  Payload bytes;
+  Produced* answer = nullptr;
+};
+
+// Clients retry after the codes 2, 3, 6, 19 and 20.
+Code produce_code(Errc failure) {
+  using Row = std::pair<Errc, Code>;
+  constexpr std::array<Row, 14> kCodes = {{
+      {Errc::kOverloaded, Code::kNotEnoughReplicas},
+      {Errc::kNoSpace, Code::kNotEnoughReplicas},
+      {Errc::kTimeout, Code::kNotEnoughReplicas},
+      {Errc::kUnavailable, Code::kNotEnoughReplicas},
+      {Errc::kTooManyFiles, Code::kNotEnoughReplicas},
+      {Errc::kUnknownOutcome, Code::kNotEnoughReplicasAfterAppend},
+      {Errc::kInternal, Code::kNotEnoughReplicasAfterAppend},
+      {Errc::kOutOfSequence, Code::kOutOfOrderSequenceNumber},
+      {Errc::kUnknownProducer, Code::kUnknownProducerId},
+      {Errc::kProducerFenced, Code::kInvalidProducerEpoch},
+      {Errc::kTooLarge, Code::kMessageTooLarge},
+      {Errc::kCorrupt, Code::kCorruptMessage},
+      {Errc::kInvalidArgument, Code::kInvalidRecord},
+      {Errc::kUnsupported, Code::kInvalidRecord},
+  }};
+  const auto* const found = std::ranges::find(kCodes, failure, &Row::first);
+  return found == kCodes.end() ? code_of(failure) : found->second;
+}
+
+bool is_retried(Code code) {
+  return code == Code::kNotLeaderOrFollower || code == Code::kNotEnoughReplicas ||
+         code == Code::kNotEnoughReplicasAfterAppend || code == Code::kUnknownTopicOrPartition ||
+         code == Code::kCorruptMessage || code == Code::kKafkaStorageError;
+}
+
+// After a refused batch, the next ones of its producer are out of sequence through no fault of
+// theirs. librdkafka would take that for lost records and give up. So they get the same error.
+Code mind_holes(Link& link, ShardKey shard, const ProducerStamp& stamp, Code code) {
+  const std::pair key(shard, stamp.id);
+  const auto found = link.holes.find(key);
+  if (found == link.holes.end()) {
+    if (!is_retried(code)) return code;
+    if (link.holes.size() >= kHolesMax) link.holes.clear();
+    link.holes[key] = {.sequence = stamp.base_sequence,
+                       .error = code,
+                       .followers = ProducerSession::kBatchesMax - 1};
+    return code;
+  }
+  Link::Hole& hole = found->second;
+  const bool again = stamp.base_sequence == hole.sequence;
+  if (is_retried(code)) {
+    if (again) hole.followers = ProducerSession::kBatchesMax - 1;
+    return code;
+  }
+  const bool follows = code == Code::kOutOfOrderSequenceNumber || code == Code::kUnknownProducerId;
+  if (follows && !again && hole.followers > 0) {
+    --hole.followers;
+    return hole.error;
+  }
+  // The success of an earlier batch may be reported after the refusal.
+  if (again || follows || stamp.base_sequence > hole.sequence) link.holes.erase(found);
+  return code;
+}
+
+void note_outcome(Job<Produce>& job, const Batch& batch, const wire::Response& reply) {
+  Produced& answer = *batch.answer;
+  const auto error = net::failure_of(reply);
+  if (!error) {
+    answer.base_offset = static_cast<std::int64_t>(reply.append().base_offset());
+    return;
+  }
+  answer.error = produce_code(error->code());
+  // Without it, Java repeats the batch for ever after error 59.
+  answer.start_offset = static_cast<std::int64_t>(reply.failure().start_offset());
+  if (answer.error == Code::kInvalidRecord || answer.error == Code::kMessageTooLarge ||
+      answer.error == Code::kCorruptMessage || error->code() == Errc::kNoSpace) {
+    // These versions of the reply have no room for the reason.
+    job.link().warn(fmt::format("a batch for '{}' was refused: {}",
+                                job.table().find(batch.shard.stream)->name, error->message()));
+  }
+}
+
+void append(Job<Produce>& job, Batch batch) {
+  const Bytes bytes = batch.bytes.bytes();
+  if (job.header().version < 3 || (bytes.size() > kMagicAt && bytes[kMagicAt] != std::byte{2})) {
+    batch.answer->error = Code::kUnsupportedForMessageFormat;
+    return job.link().warn("it writes a format from before Kafka 0.11; set it to a newer version");
+  }
+  const auto header = parse_batch_header(bytes);
+  if (header) {
+    if (header->codec() != Codec::kNone) job.link().has_unpacked = true;
+    clear_broker_fields(batch.bytes.unshare());
+  }
+  wire::Request request;
+  request.set_deadline_ms(
+      static_cast<std::uint32_t>(std::max(job.request.timeout_ms, kTimeLimitLeastMs)));
+  request.mutable_append()->set_stream(batch.shard.stream.value());
+  request.mutable_append()->set_shard(batch.shard.shard.value());
+  Payload payload = std::exchange(batch.bytes, {});
+  job.ask_node(std::move(request), std::move(payload),
+               [&job, batch,
+                stamp = header ? header->producer() : std::nullopt](const wire::Response& reply) {
+                 note_outcome(job, batch, reply);
+                 Code& code = batch.answer->error;
+                 if (stamp) code = mind_holes(job.link(), batch.shard, *stamp, code);
+               });
+}
+
+void append_from(Job<Produce>& job, std::vector<Batch> batches, std::size_t first) {
+  for (std::size_t next = first; next < batches.size(); ++next) {
+    // A few kilobytes may unpack to megabytes, so others get their turn after each such batch.
+    if (job.link().has_unpacked) {
+      return job.yield([&job, rest = std::move(batches), next]() mutable {
+        append_from(job, std::move(rest), next);
+      });
+    }
+    append(job, std::move(batches[next]));
+  }
+}
+
+// A client that expects no replies notices nothing but the end of the connection. It then asks
+// again who leads the shard.
+void end_without_reply(Job<Produce>& job) {
+  job.reply_with({});
+  for (const auto& topic : job.response.topics) {
+    for (const Produced& answer : topic.partitions) {
+      if (answer.error == Code::kNone) continue;
+      job.link().hanging_up = true;
+      return job.link().warn(
+          fmt::format("records were not stored (Kafka error {}), and with acks=0 it cannot be "
+                      "told; set acks=all",
+                      std::to_underlying(answer.error)));
+    }
+  }
+}
+
+}  // namespace
+
+void serve(Job<Produce>& job) {
+  const std::int16_t acks = job.request.acks;
+  std::vector<Batch> batches;
+  each_partition(
+      job, job.request.topics, job.response.topics,
+      [&](Produce::Partition& sent, Produced& answer, ShardKey shard) {
+        if (acks < -1 || acks > 1) {
+          answer.error = Code::kInvalidRequiredAcks;
+          return;
+        }
+        std::vector<Payload> pieces = std::move(sent.records.pieces);
+        batches.push_back({.shard = shard,
+                           .bytes = pieces.empty() ? Payload() : std::move(pieces.front()),
+                           .answer = &answer});
+      });
+  job.response.throttle_ms = job.throttle_ms(RateLimits::Flow::kWrite);
+  append_from(job, std::move(batches), 0);
+  if (acks == 0) job.then([&job] { end_without_reply(job); });
+}
+
+void serve(Job<InitProducerId>& job) {
+  if (job.request.transactional_id && !job.request.transactional_id->empty()) {
+    job.response.error = Code::kInvalidRequest;
+    return job.link().warn("Lignum has no transactions; remove the setting transactional.id");
+  }
+  if (const auto allowed = job.check({.right = Right::kLogin}); !allowed) {
+    job.response.error = allowed.error().code;
+    return;
+  }
+  net::Call call;
+  call.request.mutable_init_producer();
+  job.ask_cluster(
+      std::move(call), Exchange::kAskWithin, [&job](const Result<wire::Response>& reply) {
+        if (!reply) {
+          job.response.error = Code::kCoordinatorNotAvailable;
+          return;
+        }
+        job.response.producer = reply->init_producer().producer_id();
+        job.response.epoch = static_cast<std::int16_t>(reply->init_producer().producer_epoch());
+      });
+}
+
+}  // namespace lignum::server::kafka

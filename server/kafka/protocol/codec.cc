@@ -1,0 +1,127 @@
+#include "server/kafka/protocol/codec.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "storage/format/byte_order.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+std::string text_from(Bytes bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+}  // namespace
+
+std::optional<Bytes> Reader::take(std::int32_t length) {
+  if (!ok_ || length == -1) return std::nullopt;
+  const auto bytes =
+      length < 0 ? std::nullopt : cursor_.read_bytes(static_cast<std::size_t>(length));
+  ok_ = bytes.has_value();
+  return bytes;
+}
+
+std::optional<std::size_t> Reader::take_count() {
+  std::int32_t count = -1;
+  (*this)(count);
+  if (count == -1) return std::nullopt;
+  ok_ = count >= 0 && static_cast<std::size_t>(count) <= kElementsMax - elements_;
+  if (!ok_) return std::nullopt;
+  elements_ += static_cast<std::size_t>(count);
+  return static_cast<std::size_t>(count);
+}
+
+void Reader::operator()(bool& flag) {
+  std::int8_t number = 0;
+  (*this)(number);
+  flag = number != 0;
+}
+
+void Reader::operator()(Code& code) {
+  std::int16_t number = 0;
+  (*this)(number);
+  code = Code{number};
+}
+
+void Reader::operator()(std::string& text) {
+  std::optional<std::string> read;
+  (*this)(read);
+  text = std::move(read).value_or("");
+}
+
+void Reader::operator()(std::optional<std::string>& text) {
+  std::int16_t length = -1;
+  (*this)(length);
+  const auto bytes = take(length);
+  text = bytes ? std::optional(text_from(*bytes)) : std::nullopt;
+}
+
+void Reader::operator()(Blob& blob) {
+  std::int32_t length = -1;
+  (*this)(length);
+  blob.bytes = text_from(take(length).value_or(Bytes()));
+}
+
+void Reader::operator()(Records& records) {
+  std::int32_t length = -1;
+  (*this)(length);
+  const std::size_t at = cursor_.position();
+  const auto bytes = take(length);
+  if (bytes && !bytes->empty()) records.pieces = {bytes_.slice(at, bytes->size())};
+}
+
+void Writer::append(std::string_view text) {
+  const Bytes bytes = std::as_bytes(std::span(text));
+  bytes_.insert(bytes_.end(), bytes.begin(), bytes.end());
+}
+
+void Writer::operator()(const std::string& text) {
+  const auto kept = std::string_view(text).substr(0, std::numeric_limits<std::int16_t>::max());
+  (*this)(static_cast<std::int16_t>(kept.size()));
+  append(kept);
+}
+
+void Writer::operator()(const std::optional<std::string>& text) {
+  if (text) return (*this)(*text);
+  (*this)(std::int16_t{-1});
+}
+
+void Writer::operator()(const Blob& blob) {
+  (*this)(static_cast<std::int32_t>(blob.bytes.size()));
+  append(blob.bytes);
+}
+
+void Writer::operator()(const Records& records) {
+  std::size_t bytes = 0;
+  for (const Payload& piece : records.pieces) bytes += piece.size();
+  (*this)(static_cast<std::int32_t>(bytes));
+  for (const Payload& piece : records.pieces) inserted_.emplace_back(bytes_.size(), piece);
+}
+
+std::vector<Payload> Writer::frame() {
+  std::size_t length = bytes_.size() - sizeof(std::int32_t);
+  for (const auto& [at, piece] : inserted_) length += piece.size();
+  store_be<std::int32_t>(bytes_, 0, static_cast<std::int32_t>(length));
+  const Payload own(std::move(bytes_));
+  std::vector<Payload> pieces;
+  std::size_t done = 0;
+  for (auto& [at, piece] : inserted_) {
+    if (at > done) pieces.push_back(own.slice(done, at - done));
+    done = at;
+    pieces.push_back(std::move(piece));
+  }
+  if (own.size() > done) pieces.push_back(own.slice(done, own.size() - done));
+  return pieces;
+}
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,222 @@
+#pragma once
+
+// Kafka's encoding of messages, in the versions before KIP-482 ("flexible versions"): big-endian
+// numbers, strings with a length of 16 bits, bytes and arrays with one of 32; -1 is null.
+//
+// A message is a struct that lists its fields once, in the order of the wire:
+//
+//     void fields(auto& f) { f(partition), f.since(9, leader_epoch), f(offset); }
+//
+// Reader and Writer both go through that list. A field that a version lacks keeps its default.
+// Everything here is pure.
+
+#include <concepts>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "storage/format/byte_order.h"
+
+namespace lignum::server::kafka {
+
+// The error codes that Lignum sends, with Kafka's numbers and names.
+enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wire
+  kUnknownServerError = -1,
+  kNone = 0,
+  kOffsetOutOfRange = 1,
+  kCorruptMessage = 2,
+  kUnknownTopicOrPartition = 3,
+  kLeaderNotAvailable = 5,
+  kNotLeaderOrFollower = 6,
+  kRequestTimedOut = 7,
+  kMessageTooLarge = 10,
+  kOffsetMetadataTooLarge = 12,
+  kCoordinatorNotAvailable = 15,
+  kNotCoordinator = 16,
+  kInvalidTopic = 17,
+  kNotEnoughReplicas = 19,
+  kNotEnoughReplicasAfterAppend = 20,
+  kInvalidRequiredAcks = 21,
+  kIllegalGeneration = 22,
+  kInconsistentGroupProtocol = 23,
+  kInvalidGroupId = 24,
+  kUnknownMemberId = 25,
+  kInvalidSessionTimeout = 26,
+  kRebalanceInProgress = 27,
+  kInvalidCommitOffsetSize = 28,
+  kTopicAuthorizationFailed = 29,
+  kGroupAuthorizationFailed = 30,
+  kClusterAuthorizationFailed = 31,
+  kUnsupportedSaslMechanism = 33,
+  kIllegalSaslState = 34,
+  kUnsupportedVersion = 35,
+  kTopicAlreadyExists = 36,
+  kInvalidPartitions = 37,
+  kInvalidReplicaAssignment = 39,
+  kInvalidConfig = 40,
+  kInvalidRequest = 42,
+  kUnsupportedForMessageFormat = 43,
+  kPolicyViolation = 44,
+  kOutOfOrderSequenceNumber = 45,
+  kInvalidProducerEpoch = 47,
+  kKafkaStorageError = 56,
+  kSaslAuthenticationFailed = 58,
+  kUnknownProducerId = 59,
+  kNonEmptyGroup = 68,
+  kGroupIdNotFound = 69,
+  kUnsupportedCompressionType = 76,
+  kGroupMaxSizeReached = 81,
+  kFencedInstanceId = 82,
+  kInvalidRecord = 87,
+};
+
+// Kafka's BYTES. Null is read as empty.
+struct Blob {
+  std::string bytes;
+};
+
+// Record batches back to back. They are not copied. Null is read as none.
+struct Records {
+  std::vector<Payload> pieces;
+};
+
+// What Reader and Writer have in common.
+template <class Self>
+class Fields {
+ public:
+  [[nodiscard]] std::int16_t version() const { return version_; }
+  // A field of the versions from `first` on, and one of those from `first` to `last`.
+  void since(std::int16_t first, auto& field) {
+    if (version_ >= first) static_cast<Self&>(*this)(field);
+  }
+  void between(std::int16_t first, std::int16_t last, auto& field) {
+    if (version_ <= last) since(first, field);
+  }
+
+ private:
+  friend Self;
+  explicit Fields(std::int16_t version) : version_(version) {}
+  const std::int16_t version_;
+};
+
+// Decodes fields. After the first one that is cut off or invalid, ok() is false and the others keep
+// their defaults. Memory grows with the bytes that are there, not with the lengths that they claim.
+class Reader : public Fields<Reader> {
+ public:
+  // Limit for the elements of all arrays together: a few bytes on the wire are a struct in memory.
+  static constexpr std::size_t kElementsMax = 200'000;
+
+  Reader(Payload bytes, std::int16_t version)
+      : Fields(version), bytes_(std::move(bytes)), cursor_(bytes_.bytes()) {}
+
+  [[nodiscard]] bool ok() const { return ok_; }
+  // The bytes that were not read yet.
+  [[nodiscard]] Payload rest() const {
+    return bytes_.slice(cursor_.position(), cursor_.remaining());
+  }
+
+  template <std::signed_integral Number>
+  void operator()(Number& number) {
+    const auto read = ok_ ? cursor_.read_be<Number>() : std::nullopt;
+    ok_ = read.has_value();
+    if (read) number = *read;
+  }
+  void operator()(bool& flag);
+  void operator()(Code& code);
+  // Null is read as empty: some clients send it.
+  void operator()(std::string& text);
+  void operator()(std::optional<std::string>& text);
+  void operator()(Blob& blob);
+  void operator()(Records& records);
+  template <class Element>
+  void operator()(std::optional<std::vector<Element>>& array) {
+    const auto count = take_count();
+    if (!count) return array.reset();
+    array.emplace();
+    while (ok_ && array->size() < *count) (*this)(array->emplace_back());
+  }
+  template <class Element>
+  void operator()(std::vector<Element>& array) {
+    std::optional<std::vector<Element>> read;
+    (*this)(read);
+    if (read) array = *std::move(read);
+  }
+  template <class Message>
+    requires requires(Message message, Reader reader) { message.fields(reader); }
+  void operator()(Message& message) {
+    message.fields(*this);
+  }
+
+ private:
+  // Both return nothing for null, and after a failure.
+  [[nodiscard]] std::optional<Bytes> take(std::int32_t length);
+  [[nodiscard]] std::optional<std::size_t> take_count();
+
+  const Payload bytes_;
+  ByteCursor cursor_;
+  std::size_t elements_ = 0;
+  bool ok_ = true;
+};
+
+// Encodes fields. A string is cut at 32,767 bytes.
+class Writer : public Fields<Writer> {
+ public:
+  explicit Writer(std::int16_t version) : Fields(version) {}
+
+  // Returns everything that was written, after its length as 32 bits. Call it once.
+  [[nodiscard]] std::vector<Payload> frame();
+
+  template <std::signed_integral Number>
+  void operator()(Number number) {
+    bytes_.resize(bytes_.size() + sizeof(Number));
+    store_be<Number>(bytes_, bytes_.size() - sizeof(Number), number);
+  }
+  void operator()(bool flag) { (*this)(static_cast<std::int8_t>(flag)); }
+  void operator()(Code code) { (*this)(std::to_underlying(code)); }
+  void operator()(const std::string& text);
+  void operator()(const std::optional<std::string>& text);
+  void operator()(const Blob& blob);
+  void operator()(const Records& records);
+  template <class Element>
+  void operator()(std::vector<Element>& array) {
+    (*this)(static_cast<std::int32_t>(array.size()));
+    for (Element& element : array) (*this)(element);
+  }
+  template <class Element>
+  void operator()(std::optional<std::vector<Element>>& array) {
+    if (array) return (*this)(*array);
+    (*this)(std::int32_t{-1});
+  }
+  template <class Message>
+    requires requires(Message message, Writer writer) { message.fields(writer); }
+  void operator()(Message& message) {
+    message.fields(*this);
+  }
+
+ private:
+  void append(std::string_view text);
+
+  // Begins with room for the length.
+  std::vector<std::byte> bytes_ = std::vector<std::byte>(sizeof(std::int32_t));
+  // Records, and the positions in bytes_ at which they belong.
+  std::vector<std::pair<std::size_t, Payload>> inserted_;
+};
+
+// What every request begins with, after its length.
+struct RequestHeader {
+  std::int16_t key = 0;
+  std::int16_t version = 0;
+  // The reply begins with it.
+  std::int32_t correlation = 0;
+  std::string client;
+  void fields(auto& f) { f(key), f(version), f(correlation), f(client); }
+};
+
+}  // namespace lignum::server::kafka

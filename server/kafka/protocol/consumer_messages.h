@@ -1,0 +1,256 @@
+#pragma once
+
+// The messages of Kafka's consumer groups, in the classic protocol (codec.h).
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/record_messages.h"
+
+namespace lignum::server::kafka {
+
+struct FindCoordinator {
+  std::string group;
+  // 0: `group` names a consumer group. 1: transactions; 2: a share group.
+  std::int8_t kind = 0;
+  void fields(auto& f) { f(group), f.since(1, kind); }
+
+  struct Response {
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::optional<std::string> message;
+    std::int32_t node = -1;
+    std::string host;
+    std::int32_t port = -1;
+    void fields(auto& f) {
+      f.since(1, throttle_ms), f(error), f.since(1, message), f(node), f(host), f(port);
+    }
+  };
+};
+
+struct JoinGroup {
+  struct Protocol {
+    std::string name;
+    Blob data;
+    void fields(auto& f) { f(name), f(data); }
+  };
+  std::string group;
+  std::int32_t session_ms = 0, rebalance_ms = -1;
+  std::string member;
+  std::optional<std::string> instance;
+  std::string protocol_type;
+  std::vector<Protocol> protocols;
+  void fields(auto& f) {
+    f(group), f(session_ms), f.since(1, rebalance_ms), f(member), f.since(5, instance);
+    f(protocol_type), f(protocols);
+  }
+
+  struct Response {
+    struct Member {
+      std::string member;
+      std::optional<std::string> instance;
+      Blob data;
+      void fields(auto& f) { f(member), f.since(5, instance), f(data); }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::int32_t generation = -1;
+    std::string protocol, leader, member;
+    std::vector<Member> members;
+    void fields(auto& f) {
+      f.since(2, throttle_ms), f(error), f(generation), f(protocol), f(leader), f(member),
+          f(members);
+    }
+  };
+};
+
+struct SyncGroup {
+  struct Part {
+    std::string member;
+    Blob assignment;
+    void fields(auto& f) { f(member), f(assignment); }
+  };
+  std::string group;
+  std::int32_t generation = -1;
+  std::string member;
+  std::optional<std::string> instance;
+  std::vector<Part> assignments;
+  void fields(auto& f) { f(group), f(generation), f(member), f.since(3, instance), f(assignments); }
+
+  struct Response {
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    Blob assignment;
+    void fields(auto& f) { f.since(1, throttle_ms), f(error), f(assignment); }
+  };
+};
+
+// How an assignment of the protocol type "consumer" begins.
+struct ConsumerAssignment {
+  std::int16_t version = 0;
+  std::vector<TopicOf<std::int32_t>> topics;
+  void fields(auto& f) { f(version), f(topics); }
+};
+
+struct Heartbeat {
+  std::string group;
+  std::int32_t generation = -1;
+  std::string member;
+  std::optional<std::string> instance;
+  void fields(auto& f) { f(group), f(generation), f(member), f.since(3, instance); }
+
+  struct Response {
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    void fields(auto& f) { f.since(1, throttle_ms), f(error); }
+  };
+};
+
+struct LeaveGroup {
+  struct Member {
+    std::string member;
+    std::optional<std::string> instance{};
+    void fields(auto& f) { f(member), f(instance); }
+  };
+  std::string group;
+  std::string member;
+  std::vector<Member> members;
+  void fields(auto& f) { f(group), f.between(0, 2, member), f.since(3, members); }
+
+  struct Response {
+    struct Member {
+      std::string member;
+      std::optional<std::string> instance;
+      Code error = Code::kNone;
+      void fields(auto& f) { f(member), f(instance), f(error); }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::vector<Member> members;
+    void fields(auto& f) { f.since(1, throttle_ms), f(error), f.since(3, members); }
+  };
+};
+
+struct OffsetCommit {
+  struct Partition {
+    std::int32_t partition = 0;
+    std::int64_t offset = 0;
+    std::int32_t leader_epoch = -1;
+    std::int64_t time_ms = -1;
+    std::string text;
+    void fields(auto& f) {
+      f(partition), f(offset), f.since(6, leader_epoch), f.between(1, 1, time_ms), f(text);
+    }
+  };
+  std::string group;
+  std::int32_t generation = -1;
+  std::string member;
+  std::optional<std::string> instance;
+  std::int64_t retention_ms = -1;
+  std::vector<TopicOf<Partition>> topics;
+  void fields(auto& f) {
+    f(group), f(generation), f(member), f.since(7, instance), f.between(2, 4, retention_ms);
+    f(topics);
+  }
+
+  struct Response {
+    struct Partition {
+      std::int32_t partition = 0;
+      Code error = Code::kNone;
+      void fields(auto& f) { f(partition), f(error); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<TopicOf<Partition>> topics;
+    void fields(auto& f) { f.since(3, throttle_ms), f(topics); }
+  };
+};
+
+struct OffsetFetch {
+  std::string group;
+  // Null: all that have an offset.
+  std::optional<std::vector<TopicOf<std::int32_t>>> topics;
+  void fields(auto& f) { f(group), f(topics); }
+
+  struct Response {
+    struct Partition {
+      std::int32_t partition = 0;
+      // -1: none was committed.
+      std::int64_t offset = -1;
+      std::int32_t leader_epoch = -1;
+      std::string text{};
+      Code error = Code::kNone;
+      void fields(auto& f) { f(partition), f(offset), f.since(5, leader_epoch), f(text), f(error); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<TopicOf<Partition>> topics;
+    Code error = Code::kNone;
+    void fields(auto& f) { f.since(3, throttle_ms), f(topics), f.since(2, error); }
+  };
+};
+
+struct ListGroups {
+  void fields(auto& /*f*/) {}
+
+  struct Response {
+    struct Group {
+      std::string name, protocol_type;
+      void fields(auto& f) { f(name), f(protocol_type); }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::vector<Group> groups;
+    void fields(auto& f) { f.since(1, throttle_ms), f(error), f(groups); }
+  };
+};
+
+struct DescribeGroups {
+  std::vector<std::string> groups;
+  bool wants_operations = false;
+  void fields(auto& f) { f(groups), f.since(3, wants_operations); }
+
+  struct Response {
+    struct Member {
+      std::string member;
+      std::optional<std::string> instance{};
+      std::string client, host;
+      Blob data{}, assignment{};
+      void fields(auto& f) {
+        f(member), f.since(4, instance), f(client), f(host), f(data), f(assignment);
+      }
+    };
+    struct Group {
+      Code error = Code::kNone;
+      std::string name, state{}, protocol_type{}, protocol{};
+      std::vector<Member> members{};
+      std::int32_t operations = kNoOperations;
+      void fields(auto& f) {
+        f(error), f(name), f(state), f(protocol_type), f(protocol), f(members);
+        f.since(3, operations);
+      }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Group> groups;
+    void fields(auto& f) { f.since(1, throttle_ms), f(groups); }
+  };
+};
+
+struct DeleteGroups {
+  std::vector<std::string> groups;
+  void fields(auto& f) { f(groups); }
+
+  struct Response {
+    struct Group {
+      std::string name;
+      Code error = Code::kNone;
+      void fields(auto& f) { f(name), f(error); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Group> groups;
+    void fields(auto& f) { f(throttle_ms), f(groups); }
+  };
+};
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,257 @@
+#pragma once
+
+// The messages by which Kafka clients connect, write and read (codec.h). Each request names its
+// response. The fields are those of Kafka's protocol guide, in the versions that apis.cc lists.
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/kafka/protocol/codec.h"
+
+namespace lignum::server::kafka {
+
+// "The client has not asked which operations it may do."
+inline constexpr std::int32_t kNoOperations = std::numeric_limits<std::int32_t>::min();
+
+struct ApiVersions {
+  // Version 3 has the name of the client's library, which is not needed.
+  void fields(auto& /*f*/) {}
+
+  // Version 3 is the only flexible message. With fewer than 127 keys and no tags, it differs only
+  // in the length of the array and in a zero after each struct.
+  struct Response {
+    struct Range {
+      std::int16_t key = 0, lowest = 0, highest = 0;
+      std::int8_t tags = 0;
+      void fields(auto& f) { f(key), f(lowest), f(highest), f.since(3, tags); }
+    };
+    Code error = Code::kNone;
+    std::vector<Range> keys;
+    std::int32_t throttle_ms = 0;
+    std::int8_t tags = 0;
+    void fields(auto& f) {
+      f(error);
+      if (f.version() < 3) {
+        f(keys);
+      } else {
+        auto count = static_cast<std::int8_t>(keys.size() + 1);
+        f(count);
+        keys.resize(count < 1 ? 0 : static_cast<std::size_t>(count - 1));
+        for (Range& range : keys) f(range);
+      }
+      f.since(1, throttle_ms), f.since(3, tags);
+    }
+  };
+};
+
+struct SaslHandshake {
+  std::string mechanism;
+  void fields(auto& f) { f(mechanism); }
+
+  struct Response {
+    Code error = Code::kNone;
+    std::vector<std::string> mechanisms;
+    void fields(auto& f) { f(error), f(mechanisms); }
+  };
+};
+
+struct SaslAuthenticate {
+  Blob token;
+  void fields(auto& f) { f(token); }
+
+  struct Response {
+    Code error = Code::kNone;
+    std::optional<std::string> message;
+    Blob token;
+    std::int64_t lifetime_ms = 0;
+    void fields(auto& f) { f(error), f(message), f(token), f.since(1, lifetime_ms); }
+  };
+};
+
+struct Metadata {
+  // Null: all. In version 0 an empty list means that.
+  std::optional<std::vector<std::string>> topics;
+  bool may_create = true;
+  bool wants_cluster_operations = false, wants_topic_operations = false;
+  void fields(auto& f) {
+    f(topics), f.since(4, may_create);
+    f.since(8, wants_cluster_operations), f.since(8, wants_topic_operations);
+  }
+
+  struct Response {
+    struct Broker {
+      std::int32_t node = 0;
+      std::string host;
+      std::int32_t port = 0;
+      std::optional<std::string> rack{};
+      void fields(auto& f) { f(node), f(host), f(port), f.since(1, rack); }
+    };
+    struct Partition {
+      Code error = Code::kNone;
+      std::int32_t partition = 0, leader = -1, leader_epoch = -1;
+      std::vector<std::int32_t> replicas{}, in_sync{}, offline{};
+      void fields(auto& f) {
+        f(error), f(partition), f(leader), f.since(7, leader_epoch);
+        f(replicas), f(in_sync), f.since(5, offline);
+      }
+    };
+    struct Topic {
+      Code error = Code::kNone;
+      std::string name;
+      bool internal = false;
+      std::vector<Partition> partitions{};
+      std::int32_t operations = kNoOperations;
+      void fields(auto& f) {
+        f(error), f(name), f.since(1, internal), f(partitions), f.since(8, operations);
+      }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Broker> brokers;
+    std::optional<std::string> cluster;
+    std::int32_t controller = -1;
+    std::vector<Topic> topics;
+    std::int32_t operations = kNoOperations;
+    void fields(auto& f) {
+      f.since(3, throttle_ms), f(brokers), f.since(2, cluster), f.since(1, controller);
+      f(topics), f.since(8, operations);
+    }
+  };
+};
+
+// Most messages are about some partitions of some topics.
+template <class Partition>
+struct TopicOf {
+  std::string name;
+  std::vector<Partition> partitions{};
+  void fields(auto& f) { f(name), f(partitions); }
+};
+
+struct InitProducerId {
+  std::optional<std::string> transactional_id;
+  std::int32_t transaction_timeout_ms = 0;
+  void fields(auto& f) { f(transactional_id), f(transaction_timeout_ms); }
+
+  struct Response {
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    std::int64_t producer = -1;
+    std::int16_t epoch = -1;
+    void fields(auto& f) { f(throttle_ms), f(error), f(producer), f(epoch); }
+  };
+};
+
+struct Produce {
+  struct Partition {
+    std::int32_t partition = 0;
+    Records records;
+    void fields(auto& f) { f(partition), f(records); }
+  };
+  std::optional<std::string> transactional_id;
+  // 0: no reply. 1 and -1: a reply.
+  std::int16_t acks = -1;
+  std::int32_t timeout_ms = 0;
+  std::vector<TopicOf<Partition>> topics;
+  void fields(auto& f) { f.since(3, transactional_id), f(acks), f(timeout_ms), f(topics); }
+
+  struct Response {
+    struct Partition {
+      std::int32_t partition = 0;
+      Code error = Code::kNone;
+      std::int64_t base_offset = -1;
+      // -1: the records keep their own times.
+      std::int64_t append_time_ms = -1;
+      std::int64_t start_offset = -1;
+      void fields(auto& f) {
+        f(partition), f(error), f(base_offset), f.since(2, append_time_ms),
+            f.since(5, start_offset);
+      }
+    };
+    std::vector<TopicOf<Partition>> topics;
+    std::int32_t throttle_ms = 0;
+    void fields(auto& f) { f(topics), f.since(1, throttle_ms); }
+  };
+};
+
+struct Fetch {
+  struct Partition {
+    std::int32_t partition = 0, leader_epoch = -1;
+    std::int64_t offset = 0, start_offset = -1;
+    std::int32_t bytes_max = 0;
+    void fields(auto& f) {
+      f(partition), f.since(9, leader_epoch), f(offset), f.since(5, start_offset), f(bytes_max);
+    }
+  };
+  std::int32_t replica = -1, wait_ms = 0, bytes_min = 0, bytes_max = 0;
+  std::int8_t isolation = 0;
+  std::int32_t session = 0, session_epoch = -1;
+  std::vector<TopicOf<Partition>> topics;
+  std::vector<TopicOf<std::int32_t>> forgotten;
+  std::string rack;
+  void fields(auto& f) {
+    f(replica), f(wait_ms), f(bytes_min), f(bytes_max), f(isolation);
+    f.since(7, session), f.since(7, session_epoch), f(topics), f.since(7, forgotten);
+    f.since(11, rack);
+  }
+
+  struct Response {
+    struct Aborted {
+      std::int64_t producer = 0, first_offset = 0;
+      void fields(auto& f) { f(producer), f(first_offset); }
+    };
+    struct Partition {
+      std::int32_t partition = 0;
+      Code error = Code::kNone;
+      std::int64_t watermark = -1, stable_offset = -1, start_offset = -1;
+      std::vector<Aborted> aborted{};
+      std::int32_t preferred_replica = -1;
+      Records records{};
+      void fields(auto& f) {
+        f(partition), f(error), f(watermark), f(stable_offset), f.since(5, start_offset);
+        f(aborted), f.since(11, preferred_replica), f(records);
+      }
+    };
+    std::int32_t throttle_ms = 0;
+    Code error = Code::kNone;
+    // 0: the client continues with full requests (KIP-227).
+    std::int32_t session = 0;
+    std::vector<TopicOf<Partition>> topics;
+    void fields(auto& f) { f(throttle_ms), f.since(7, error), f.since(7, session), f(topics); }
+  };
+};
+
+struct ListOffsets {
+  static constexpr std::int64_t kLatest = -1;
+  static constexpr std::int64_t kEarliest = -2;
+
+  struct Partition {
+    std::int32_t partition = 0, leader_epoch = -1;
+    // Or one of the two above.
+    std::int64_t time_ms = 0;
+    void fields(auto& f) { f(partition), f.since(4, leader_epoch), f(time_ms); }
+  };
+  std::int32_t replica = -1;
+  std::int8_t isolation = 0;
+  std::vector<TopicOf<Partition>> topics;
+  void fields(auto& f) { f(replica), f.since(2, isolation), f(topics); }
+
+  struct Response {
+    struct Partition {
+      std::int32_t partition = 0;
+      Code error = Code::kNone;
+      std::int64_t time_ms = -1, offset = -1;
+      std::int32_t leader_epoch = -1;
+      void fields(auto& f) {
+        f(partition), f(error), f(time_ms), f(offset), f.since(4, leader_epoch);
+      }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<TopicOf<Partition>> topics;
+    void fields(auto& f) { f.since(2, throttle_ms), f(topics); }
+  };
+};
+
+}  // namespace lignum::server::kafka

@@ -1,0 +1,235 @@
+#pragma once
+
+// The messages by which Kafka clients manage topics (codec.h).
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/record_messages.h"
+
+namespace lignum::server::kafka {
+
+// What a setting belongs to.
+inline constexpr std::int8_t kTopicResource = 2;
+inline constexpr std::int8_t kBrokerResource = 4;
+
+struct Setting {
+  std::string name;
+  // Null: the default.
+  std::optional<std::string> value;
+  void fields(auto& f) { f(name), f(value); }
+};
+
+struct CreateTopics {
+  struct Placement {
+    std::int32_t partition = 0;
+    std::vector<std::int32_t> nodes;
+    void fields(auto& f) { f(partition), f(nodes); }
+  };
+  struct Topic {
+    std::string name;
+    // -1: the default.
+    std::int32_t partitions = -1;
+    std::int16_t replicas = -1;
+    std::vector<Placement> placements;
+    std::vector<Setting> settings;
+    void fields(auto& f) { f(name), f(partitions), f(replicas), f(placements), f(settings); }
+  };
+  std::vector<Topic> topics;
+  std::int32_t timeout_ms = 0;
+  bool only_check = false;
+  void fields(auto& f) { f(topics), f(timeout_ms), f.since(1, only_check); }
+
+  struct Response {
+    struct Topic {
+      std::string name;
+      Code error = Code::kNone;
+      std::optional<std::string> message{};
+      void fields(auto& f) { f(name), f(error), f.since(1, message); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Topic> topics;
+    void fields(auto& f) { f.since(2, throttle_ms), f(topics); }
+  };
+};
+
+struct DeleteTopics {
+  std::vector<std::string> topics;
+  std::int32_t timeout_ms = 0;
+  void fields(auto& f) { f(topics), f(timeout_ms); }
+
+  struct Response {
+    struct Topic {
+      std::string name;
+      Code error = Code::kNone;
+      void fields(auto& f) { f(name), f(error); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Topic> topics;
+    void fields(auto& f) { f.since(1, throttle_ms), f(topics); }
+  };
+};
+
+struct CreatePartitions {
+  struct Placement {
+    std::vector<std::int32_t> nodes;
+    void fields(auto& f) { f(nodes); }
+  };
+  struct Topic {
+    std::string name;
+    std::int32_t partitions = 0;
+    std::optional<std::vector<Placement>> placements;
+    void fields(auto& f) { f(name), f(partitions), f(placements); }
+  };
+  std::vector<Topic> topics;
+  std::int32_t timeout_ms = 0;
+  bool only_check = false;
+  void fields(auto& f) { f(topics), f(timeout_ms), f(only_check); }
+
+  struct Response {
+    struct Topic {
+      std::string name;
+      Code error = Code::kNone;
+      std::optional<std::string> message{};
+      void fields(auto& f) { f(name), f(error), f(message); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Topic> topics;
+    void fields(auto& f) { f(throttle_ms), f(topics); }
+  };
+};
+
+struct DeleteRecords {
+  struct Partition {
+    std::int32_t partition = 0;
+    // The first one to keep. -1: the end.
+    std::int64_t offset = 0;
+    void fields(auto& f) { f(partition), f(offset); }
+  };
+  std::vector<TopicOf<Partition>> topics;
+  std::int32_t timeout_ms = 0;
+  void fields(auto& f) { f(topics), f(timeout_ms); }
+
+  struct Response {
+    struct Partition {
+      std::int32_t partition = 0;
+      std::int64_t start_offset = -1;
+      Code error = Code::kNone;
+      void fields(auto& f) { f(partition), f(start_offset), f(error); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<TopicOf<Partition>> topics;
+    void fields(auto& f) { f(throttle_ms), f(topics); }
+  };
+};
+
+struct DescribeConfigs {
+  struct Resource {
+    std::int8_t type = 0;
+    std::string name;
+    // Null or empty: all.
+    std::optional<std::vector<std::string>> settings;
+    void fields(auto& f) { f(type), f(name), f(settings); }
+  };
+  std::vector<Resource> resources;
+  bool wants_synonyms = false, wants_documentation = false;
+  void fields(auto& f) {
+    f(resources), f.since(1, wants_synonyms), f.since(3, wants_documentation);
+  }
+
+  struct Response {
+    // Where a value comes from.
+    static constexpr std::int8_t kOfTopic = 1;
+    static constexpr std::int8_t kDefault = 5;
+
+    struct Synonym {
+      std::string name;
+      std::optional<std::string> value;
+      std::int8_t source = 0;
+      void fields(auto& f) { f(name), f(value), f(source); }
+    };
+    struct Entry {
+      std::string name;
+      std::optional<std::string> value;
+      bool read_only = false, is_default = false;
+      std::int8_t source = 0;
+      bool sensitive = false;
+      std::vector<Synonym> synonyms{};
+      // 0: unknown.
+      std::int8_t type = 0;
+      std::optional<std::string> documentation{};
+      void fields(auto& f) {
+        f(name), f(value), f(read_only), f.between(0, 0, is_default), f.since(1, source);
+        f(sensitive), f.since(1, synonyms), f.since(3, type), f.since(3, documentation);
+      }
+    };
+    struct Resource {
+      Code error = Code::kNone;
+      std::optional<std::string> message{};
+      std::int8_t type = 0;
+      std::string name;
+      std::vector<Entry> settings{};
+      void fields(auto& f) { f(error), f(message), f(type), f(name), f(settings); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Resource> resources;
+    void fields(auto& f) { f(throttle_ms), f(resources); }
+  };
+};
+
+// The reply to both ways to change settings.
+struct Altered {
+  struct Resource {
+    Code error = Code::kNone;
+    std::optional<std::string> message{};
+    std::int8_t type = 0;
+    std::string name;
+    void fields(auto& f) { f(error), f(message), f(type), f(name); }
+  };
+  std::int32_t throttle_ms = 0;
+  std::vector<Resource> resources;
+  void fields(auto& f) { f(throttle_ms), f(resources); }
+};
+
+// Settings that are not named get their defaults.
+struct AlterConfigs {
+  struct Resource {
+    std::int8_t type = 0;
+    std::string name;
+    std::vector<Setting> settings;
+    void fields(auto& f) { f(type), f(name), f(settings); }
+  };
+  std::vector<Resource> resources;
+  bool only_check = false;
+  void fields(auto& f) { f(resources), f(only_check); }
+
+  using Response = Altered;
+};
+
+struct IncrementalAlterConfigs {
+  static constexpr std::int8_t kSet = 0;
+  static constexpr std::int8_t kDelete = 1;
+
+  struct Change {
+    std::string name;
+    std::int8_t operation = kSet;
+    std::optional<std::string> value;
+    void fields(auto& f) { f(name), f(operation), f(value); }
+  };
+  struct Resource {
+    std::int8_t type = 0;
+    std::string name;
+    std::vector<Change> changes;
+    void fields(auto& f) { f(type), f(name), f(changes); }
+  };
+  std::vector<Resource> resources;
+  bool only_check = false;
+  void fields(auto& f) { f(resources), f(only_check); }
+
+  using Response = Altered;
+};
+
+}  // namespace lignum::server::kafka

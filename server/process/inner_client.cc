@@ -1,0 +1,49 @@
+#include "server/process/inner_client.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "net/client/client.h"
+#include "net/client/client_shell.h"
+#include "raft/base/check.h"
+#include "raft/base/mutex.h"
+#include "server/access/caller.h"
+
+namespace lignum::server {
+
+ClientOptions InnerClients::options() const {
+  const bool serves_all = !node_.access.reachable || node_.access.insecure;
+  const bool plain = serves_all && node_.router.users()->empty();
+  const std::string token = plain ? "" : node_.router.cluster_token();
+  return {.endpoints = {endpoint_},
+          .token = token,
+          // Nodes that are open to other machines refuse it, unless their operator allows it.
+          .insecure = token.empty(),
+          .name = "logd",
+          .connect_later = true};
+}
+
+std::shared_ptr<net::ClientShell> InnerClients::now() {
+  ClientOptions wanted = options();
+  const bool acts = !wanted.token.empty();
+  const MutexLock lock(mutex_);
+  if (client_ == nullptr || acts != acts_) {
+    former_ = client_;
+    client_ = std::make_shared<net::ClientShell>(std::move(wanted), acts ? Caller::kNode : "");
+    acts_ = acts;
+    // It does not wait for a node, and the token has been checked.
+    CHECK(client_->start().has_value());
+    if (cancelled_) client_->cancel();
+  }
+  return client_;
+}
+
+void InnerClients::cancel() {
+  const MutexLock lock(mutex_);
+  cancelled_ = true;
+  if (client_) client_->cancel();
+  if (const auto former = former_.lock()) former->cancel();
+}
+
+}  // namespace lignum::server

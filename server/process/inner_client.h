@@ -1,0 +1,44 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "net/client/client.h"
+#include "net/client/client_shell.h"
+#include "raft/base/mutex.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server {
+
+// The client of the whole cluster that runs inside the node. It begins with the node itself.
+// Owned by App; HTTP and the Kafka front end ask through it.
+//
+// While the cluster has no users and serves everybody, nobody logs in, and there may be nodes of
+// older versions that do not encrypt: it is a plain client then. As soon as there are users, one
+// with the cluster's token takes its place, which acts for them. Any thread may use it.
+class InnerClients {
+ public:
+  // `endpoint`: host:port of this node. The node outlives this object.
+  InnerClients(const ServiceContext& node, std::string endpoint)
+      : node_(node), endpoint_(std::move(endpoint)) {}
+
+  // The client for a request that arrives now.
+  [[nodiscard]] std::shared_ptr<net::ClientShell> now() EXCLUDES(mutex_);
+  // How it gets to the nodes.
+  [[nodiscard]] ClientOptions options() const;
+  // Ends everything that clients do, also those of later requests.
+  void cancel() EXCLUDES(mutex_);
+
+ private:
+  const ServiceContext& node_;
+  const std::string endpoint_;
+  Mutex mutex_;
+  std::shared_ptr<net::ClientShell> client_ GUARDED_BY(mutex_);
+  bool acts_ GUARDED_BY(mutex_) = false;
+  // The one before it, as long as requests use it.
+  std::weak_ptr<net::ClientShell> former_ GUARDED_BY(mutex_);
+  bool cancelled_ GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,272 @@
+// The requests about consumer groups that `logctl consumers` sends.
+
+#include <fmt/format.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
+#include "net/proto/consumers.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/consumers/coordinator.h"
+#include "server/consumers/membership.h"
+#include "server/group/data_group.h"
+#include "server/group/meta_group.h"
+#include "server/group/requests.h"
+#include "server/meta/cluster_map.h"
+#include "server/router.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/rights.h"
+#include "server/service/services.h"
+#include "server/shard/consumer_table.h"
+
+namespace lignum::server {
+
+namespace {
+
+// A page ends with the consumer group that exceeds this.
+constexpr std::size_t kConsumersPageBytes = std::size_t{1} << 20;
+
+Answer consumers_reply() {
+  Answer answer;
+  answer.response.mutable_consumers();
+  return answer;
+}
+
+Answer reply_to_decision(Decision<void> decision, DataGroup& group) {
+  if (decision) return consumers_reply();
+  switch (decision.error()) {
+    case Denial::kNotCoordinator:
+      return failure(
+          Refusal{.error = Error(Errc::kNotLeader, "another node keeps this consumer group"),
+                  .leader = group.replica().other_leader()});
+    case Denial::kNotFound:
+      return failure(Error(Errc::kNotFound, "there is no such consumer group"));
+    case Denial::kFull:
+      return failure(Error(Errc::kTooLarge,
+                           "there is no room for more offsets of consumer groups; "
+                           "delete those that are not needed"));
+    case Denial::kHasMembers:
+    case Denial::kUnknownMember:
+      return failure(
+          Error(Errc::kInvalidArgument, "the consumer group has members; stop them first"));
+    case Denial::kUnavailable:
+    case Denial::kOtherGeneration:
+    case Denial::kRebalancing:
+    case Denial::kFenced:
+    case Denial::kNoCommonProtocol:
+    case Denial::kBadTimeout:
+      break;
+  }
+  return failure(Error(Errc::kUnavailable, "the consumer group cannot be changed now; retry"));
+}
+
+Answer home_reply(const net::RoutingTable& table) {
+  Answer answer = consumers_reply();
+  if (const net::StreamRoute* const home = table.find(kConsumersStream)) {
+    encode_stream(*home, *answer.response.mutable_consumers()->mutable_home());
+  }
+  return answer;
+}
+
+// `use` gets a catalogue that is not behind.
+void with_current_table(const Router& router, std::int64_t deadline, Respond respond,
+                        std::move_only_function<void(Router::TablePtr, Respond)> use) {
+  router.on_meta([&router, deadline, respond = std::move(respond),
+                  use = std::move(use)](MetaGroup& meta) mutable {
+    meta.when_current(deadline, [&router, respond = std::move(respond),
+                                 use = std::move(use)](const Result<void>& current) mutable {
+      if (!current) return respond(failure(current.error()));
+      use(router.table(), std::move(respond));
+    });
+  });
+}
+
+void find_consumers(const Router& router, const Call& call, Respond respond) {
+  const auto table = router.table();
+  const std::int64_t deadline = call.deadline_monotonic_us;
+  if (table->find(kConsumersStream) != nullptr) return respond(home_reply(*table));
+  if (!call.request.consumers().find().create()) {
+    return with_current_table(
+        router, deadline, std::move(respond),
+        [](const Router::TablePtr& current, Respond back) { back(home_reply(*current)); });
+  }
+  const auto understood = check_understood(table->nodes(), kConsumersCommandVersion);
+  if (!understood) return respond(failure(understood.error()));
+  router.on_meta([&router, deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
+    meta.create_stream({.name = std::string(kConsumersStream),
+                        .shards = kConsumersShards,
+                        .retention_ms = -1,
+                        .retention_bytes = -1,
+                        .deadline_monotonic_us = deadline,
+                        .internal = true},
+                       [&router, respond = std::move(respond)](
+                           const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
+                         respond(made ? home_reply(*router.table()) : failure(made.error()));
+                       });
+  });
+}
+
+std::string_view state_name(Membership::Phase phase) {
+  switch (phase) {
+    case Membership::Phase::kEmpty:
+      return "empty";
+    case Membership::Phase::kJoining:
+      return "joining";
+    case Membership::Phase::kAssigning:
+      return "assigning";
+    case Membership::Phase::kStable:
+      break;
+  }
+  return "stable";
+}
+
+void encode_view(const ConsumersView& view, const net::RoutingTable& table,
+                 wire::ConsumerGroupInfo& info) {
+  info.set_state(std::string(state_name(view.phase)));
+  info.set_protocol(view.members.protocol());
+  info.set_active_us(view.active);
+  std::map<ShardKey, wire::ConsumedShard> shards;
+  for (const auto& [key, committed] : view.offsets) {
+    // Kafka clients take a negative offset for none.
+    if (committed.offset >= 0) shards[key].set_committed(committed.offset);
+  }
+  for (const schema::ConsumerMember& member : view.members.members()) {
+    for (const schema::ShardName& name : member.shards()) {
+      shards[{.stream = StreamId(name.stream()), .shard = ShardNumber(name.shard())}].set_member(
+          static_cast<std::uint32_t>(info.members_size()));
+    }
+    wire::ConsumerInfo& out = *info.add_members();
+    out.set_id(member.id());
+    out.set_instance(member.instance());
+    out.set_client(member.client());
+    out.set_host(member.host());
+  }
+  std::optional<StreamId> named;
+  for (auto& [key, shard] : shards) {
+    const net::StreamRoute* const stream = table.find(key.stream);
+    if (stream == nullptr) continue;
+    shard.set_stream(key.stream.value());
+    shard.set_shard(key.shard.value());
+    if (std::exchange(named, key.stream) != key.stream) shard.set_stream_name(stream->name);
+    *info.add_shards() = std::move(shard);
+  }
+}
+
+Answer list_page(const Coordinator& coordinator, const ConsumerKey& key, const std::string& after,
+                 const StreamFilter& visible, const net::RoutingTable& table) {
+  wire::ConsumerGroups page;
+  std::size_t bytes = 0;
+  for (const std::string& name :
+       key.name.empty() ? coordinator.names(key.home) : std::vector{key.name}) {
+    if (name <= after || !visible(name)) continue;
+    if (bytes > kConsumersPageBytes) {
+      page.set_more(true);
+      break;
+    }
+    const auto view = coordinator.view({.home = key.home, .name = name});
+    if (!view) continue;
+    wire::ConsumerGroupInfo& info = *page.add_groups();
+    info.set_name(name);
+    encode_view(*view, table, info);
+    bytes += info.ByteSizeLong();
+  }
+  Answer answer = consumers_reply();
+  const std::string text = page.SerializeAsString();
+  answer.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
+  return answer;
+}
+
+Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Call& call,
+                                        const net::RoutingTable& table) {
+  CommittedOffsets offsets;
+  for (const wire::ConsumedShard& each : call.request.consumers().set_offsets().offsets()) {
+    const ShardKey key{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
+    if (!table.group_of(key)) {
+      return fail(Errc::kNotFound,
+                  fmt::format("there is no shard {} of stream {}", each.shard(), each.stream()));
+    }
+    TRY(check_need(context.router, context.access, call.caller,
+                   {.right = Right::kRead, .name = table.find(key.stream)->name}));
+    offsets[key].offset = each.committed();
+  }
+  return offsets;
+}
+
+// The shard that a request other than `find` is about.
+std::optional<ConsumersHome> home_for(const wire::ConsumersRequest& request,
+                                      const net::RoutingTable& table) {
+  if (!request.name().empty()) return find_home(table, request.name());
+  const net::StreamRoute* const stream = table.find(kConsumersStream);
+  const std::uint32_t shard = request.list().shard();
+  if (stream == nullptr || shard >= stream->shards.size()) return std::nullopt;
+  return ConsumersHome{
+      .key = {.home = {.stream = stream->id, .shard = ShardNumber(shard)}, .name = {}},
+      .group = stream->shards[shard]};
+}
+
+void ask_coordinator(const ServiceContext& context, const Call& call, Router::TablePtr table,
+                     Respond respond) {
+  const auto home = home_for(call.request.consumers(), *table);
+  if (!home) return respond(failure(Error(Errc::kNotFound, "there is no such consumer group")));
+  auto offsets = offsets_to_set(context, call, *table);
+  if (!offsets) return respond(failure(offsets.error()));
+  auto back = std::make_shared<Respond>(std::move(respond));
+  const auto sent = context.router.on_group(
+      home->group,
+      [key = home->key, request = call.request.consumers(), offsets = *std::move(offsets),
+       visible = visible_streams(context.router, context.access, call.caller, Right::kGroup),
+       table = std::move(table), back](DataGroup& group) {
+        const auto tell = [&group, back](Decision<void> decision) {
+          (*back)(reply_to_decision(decision, group));
+        };
+        Coordinator& coordinator = group.coordinator();
+        if (request.has_forget()) return coordinator.forget(key, tell);
+        if (request.has_set_offsets()) return coordinator.commit(key, {}, offsets, tell);
+        coordinator.when_current([&coordinator, key, after = request.list().after(), visible, table,
+                                  tell, back](Decision<void> current) {
+          if (!current) return tell(current);
+          (*back)(list_page(coordinator, key, after, visible, *table));
+        });
+      });
+  if (!sent) (*back)(failure(sent.error()));
+}
+
+}  // namespace
+
+void serve_consumers(const ServiceContext& context, const Call& call, Respond respond) {
+  const wire::ConsumersRequest& request = call.request.consumers();
+  const bool needs_name = !request.has_find() && !request.has_list();
+  if (request.what_case() == wire::ConsumersRequest::WHAT_NOT_SET) {
+    return respond(failure(Error(Errc::kUnsupported, "this server does not know the request")));
+  }
+  if ((needs_name && request.name().empty()) || request.name().size() > kConsumersNameBytesMax) {
+    return respond(failure(Error(
+        Errc::kInvalidArgument,
+        fmt::format("the name of a consumer group has 1 to {} bytes", kConsumersNameBytesMax))));
+  }
+  if (request.has_find()) return find_consumers(context.router, call, std::move(respond));
+  // Offsets of a stream that this node does not know yet would be left out in silence.
+  with_current_table(context.router, call.deadline_monotonic_us, std::move(respond),
+                     [&context, call](Router::TablePtr table, Respond back) {
+                       ask_coordinator(context, call, std::move(table), std::move(back));
+                     });
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,50 @@
+// The messages of Kafka's protocol: one byte each for key, version and direction, then the body.
+// What can be decoded is encoded again, and these bytes do not change in another round.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "raft/base/check.h"
+#include "raft/base/payload.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "tests/fuzz/fuzz.h"
+#include "tests/kafka/wire.h"
+
+namespace lignum::fuzz {
+
+namespace {
+
+namespace kafka = server::kafka;
+
+template <class Message>
+void round_trip(Bytes body, std::int16_t version) {
+  Message message;
+  kafka::Reader reader(Payload::copy_of(body), version);
+  reader(message);
+  if (!reader.ok()) return;
+  const std::string once = kafka::encoded(message, version);
+  CHECK(once.size() + reader.rest().size() == body.size());
+  const std::optional<Message> again = kafka::decoded<Message>(once, version);
+  CHECK(again.has_value());
+  CHECK(kafka::encoded(*again, version) == once);
+}
+
+}  // namespace
+
+void fuzz_one(Bytes input) {
+  Input script(input);
+  const auto key = script.take<std::uint8_t>();
+  const std::int16_t version = script.take<std::uint8_t>();
+  const bool is_request = script.take<std::uint8_t>() % 2 == 0;
+  round_trip<kafka::RequestHeader>(script.rest(), 0);
+  round_trip<kafka::ConsumerAssignment>(script.rest(), 0);
+  kafka::each_kind([&]<class Each>(Each /*kind*/) {
+    if (Each::kKey != key) return;
+    if (is_request) return round_trip<typename Each::Request>(script.rest(), version);
+    round_trip<typename Each::Request::Response>(script.rest(), version);
+  });
+}
+
+}  // namespace lignum::fuzz

@@ -1,0 +1,16 @@
+lignum_test(kafka_tests
+  SOURCES codec_tests.cc consumer_table_tests.cc membership_random_tests.cc membership_tests.cc
+  LIBRARIES lignum_kafka fmt::fmt LABELS unit proof)
+target_compile_definitions(kafka_tests PRIVATE
+  LIGNUM_RECORDED_MESSAGES="${CMAKE_CURRENT_SOURCE_DIR}/recorded_messages.txt")
+
+lignum_test(kafka_session_tests
+  SOURCES failover_tests.cc session_tests.cc
+  LIBRARIES lignum_kafka lignum_client lignum_peer lignum_sim LABELS server)
+lignum_test(kafka_node_tests
+  SOURCES node_tests.cc record_tests.cc
+  LIBRARIES lignum_app lignum_kafka lignum_client lignum_formats fmt::fmt LABELS server threads)
+
+# Run by hand.
+add_executable(kafka_bench kafka_bench.cc)
+target_link_libraries(kafka_bench PRIVATE lignum_flags lignum_kafka lignum_client fmt::fmt)

@@ -1,0 +1,95 @@
+#pragma once
+
+// Kafka's messages as strings of bytes, for tests that play the client.
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/protocol/topic_messages.h"
+
+namespace lignum::server::kafka {
+
+template <class Message, std::int16_t Key, std::int16_t Highest>
+struct Kind {
+  using Request = Message;
+  static constexpr std::int16_t kKey = Key;
+  static constexpr std::int16_t kHighest = Highest;
+};
+
+// All requests. A test compares the list with apis().
+using Kinds =
+    std::tuple<Kind<Produce, 0, 7>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>,
+               Kind<Metadata, 3, 8>, Kind<OffsetCommit, 8, 7>, Kind<OffsetFetch, 9, 5>,
+               Kind<FindCoordinator, 10, 2>, Kind<JoinGroup, 11, 5>, Kind<Heartbeat, 12, 3>,
+               Kind<LeaveGroup, 13, 3>, Kind<SyncGroup, 14, 3>, Kind<DescribeGroups, 15, 4>,
+               Kind<ListGroups, 16, 2>, Kind<SaslHandshake, 17, 1>, Kind<ApiVersions, 18, 3>,
+               Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>, Kind<DeleteRecords, 21, 1>,
+               Kind<InitProducerId, 22, 1>, Kind<DescribeConfigs, 32, 3>, Kind<AlterConfigs, 33, 1>,
+               Kind<SaslAuthenticate, 36, 1>, Kind<CreatePartitions, 37, 1>,
+               Kind<DeleteGroups, 42, 1>, Kind<IncrementalAlterConfigs, 44, 0>>;
+
+template <class Visit>
+void each_kind(Visit visit) {
+  std::apply([&visit](auto... kind) { (visit(kind), ...); }, Kinds());
+}
+
+// The header of a request in its highest version.
+template <class Request>
+RequestHeader header_of() {
+  RequestHeader header{.key = -1, .client = "test"};
+  each_kind([&header]<class Each>(Each /*kind*/) {
+    if (!std::is_same_v<typename Each::Request, Request>) return;
+    header.key = Each::kKey;
+    header.version = Each::kHighest;
+  });
+  return header;
+}
+
+inline Payload payload_of(std::string_view bytes) {
+  return Payload::copy_of(std::as_bytes(std::span(bytes)));
+}
+
+inline std::string joined(const std::vector<Payload>& pieces) {
+  std::string bytes;
+  for (const Payload& piece : pieces) {
+    bytes.append(reinterpret_cast<const char*>(piece.bytes().data()), piece.size());
+  }
+  return bytes;
+}
+
+// Without the length in front.
+template <class Message>
+// NOLINTNEXTLINE(performance-unnecessary-value-param): fields() is not const.
+std::string encoded(Message message, std::int16_t version) {
+  Writer writer(version);
+  writer(message);
+  return joined(writer.frame()).substr(sizeof(std::int32_t));
+}
+
+// Empty if the bytes are malformed, or some are left over.
+template <class Message>
+std::optional<Message> decoded(std::string_view bytes, std::int16_t version) {
+  Message message;
+  Reader reader(payload_of(bytes), version);
+  reader(message);
+  if (!reader.ok() || !reader.rest().empty()) return std::nullopt;
+  return message;
+}
+
+// A request as it is sent.
+inline std::string framed(RequestHeader header, std::string_view body) {
+  return encoded(Blob{encoded(std::move(header), 0) + std::string(body)}, 0);
+}
+
+}  // namespace lignum::server::kafka
