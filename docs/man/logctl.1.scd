@@ -13,6 +13,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
 *logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
+*logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
 *logctl* *stat*++
 *logctl* *verify* [*--map*] _DIR_++
 *logctl* *verify* *--cluster*++
@@ -249,14 +250,33 @@ into JSON.
 *delete* _STREAM_ [*-y*, *--yes*] [*--dry-run*]
 	Delete a stream and its records.
 
+# CONSUMER GROUPS
+
+Kafka clients with the same group.id are a consumer group. Its lag is the number of records after its
+committed offsets, and the age of the oldest one. A dash means that nothing was committed, a plus that
+some shards with records have no commit, and a question mark that a shard cannot be asked (exit status
+5, or 4 without a right on its stream). *-o* *json* is for programs.
+
+*consumers ls*
+	List the consumer groups: state, members, lag and streams.
+*consumers describe* _NAME_
+	Show the members, and for each shard the committed offset, the end, the lag and the member.
+*consumers seek* _NAME_ _STREAM_[_/SHARD_] _POSITION_ [*--shard* _N_] [*--dry-run*]
+	Set the committed offsets, and print the old and new ones. Works only without members. Creates the
+	consumer group if necessary. _POSITION_ is one of *--from* _start|end|TIME|OFFSET_, *-S*, *--since*
+	_TIME_, *-n*, *--lines* _N_ (the last records of each shard) and *--cursor-file* _FILE_. Times are
+	append times.
+*consumers delete* _NAME_ [*-y*, *--yes*] [*--dry-run*]
+	Delete a consumer group and its offsets. Works only without members.
+
 # USERS
 
 As soon as there is a user, everybody has to log in.
 
-*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_]
+*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_]
 	Adds a user and prints its login line, which is a secret and is not shown again. _NAMES_ is a name, or
 	the beginning of names and _\*_; several are separated by commas. The first user must be an administrator (*--admin*). A rate is in bytes
-	per second on each node, such as _10MiB/s_, or _unlimited_.
+	per second on each node, such as _10MiB/s_, or _unlimited_. *--group* names consumer groups, the other rights streams.
 *users set* _USER_ [the same] [*--revoke* _'RIGHT NAMES'_]...
 	Adds rights, takes others away, changes rates.
 *users ls*

@@ -190,3 +190,24 @@ groups:
             {{ $labels.instance }} cannot use the place of the backups, or its last backup had warnings.
             "logctl cluster status" has the message.
           page: docs/operating/backup.md#is-it-working
+
+      # Consumer groups
+
+      # The node that reports the lag may change, and a scrape may lack it. Neither restarts the alert.
+      - alert: LignumConsumersAreBehind
+        expr: max without (instance) (max_over_time(lignum_consumer_lag_seconds[2m])) > 900
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Consumer group {{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in
+            {{ $labels.stream }}. "logctl consumers describe" shows its members and shards.
+          page: docs/operating/metrics.md#consumers-are-behind
+
+      - alert: LignumConsumerLagIsUnknown
+        expr: max without (instance) (lignum_consumer_lag_known) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The lag of consumer groups cannot be found. "logctl consumers ls" says why.
+          page: docs/operating/metrics.md#consumers-are-behind

@@ -231,3 +231,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="LignumBackupIsOld"}', value: 1}
           - {labels: '{alertname="LignumBackupIsIncomplete"}', value: 1}
+
+  - name: One consumer group stays behind while the leader changes, one catches up; then the lag is unknown
+    interval: 1m
+    input_series:
+      - {series: 'lignum_consumer_lag_seconds{job="lignum", instance="a", consumer_group="stuck", stream="app"}', values: '1000+60x8 stale'}
+      - {series: 'lignum_consumer_lag_seconds{job="lignum", instance="b", consumer_group="stuck", stream="app"}', values: '_x10 1600+60x10 stale'}
+      - {series: 'lignum_consumer_lag_seconds{job="lignum", instance="a", consumer_group="busy", stream="app"}', values: '1000x8 1x20'}
+      - {series: 'lignum_consumer_lag_known{job="lignum", instance="b"}', values: '1x20 0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, consumer_group) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="LignumConsumersAreBehind", consumer_group="stuck"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="LignumConsumerLagIsUnknown"}', value: 1}]
