@@ -144,9 +144,20 @@ void set_lag(const CallResult& result, ConsumerGroup::Shard& shard) {
   }
 }
 
+using Troubles = std::map<std::string, std::optional<Error>>;
+
+// At the first call for a stream the client learns where its shards are.
+std::optional<Error> trouble_of(AskingClient& client, const std::string& stream,
+                                Troubles& troubles) {
+  const auto [known, first] = troubles.try_emplace(stream);
+  if (!first) return known->second;
+  if (const auto found = client.resolve(stream); !found) known->second = found.error();
+  return known->second;
+}
+
 // Stops asking about a stream after its first failure, because each one takes a whole time limit.
 void add_lags(AskingClient& client, std::vector<ConsumerGroup>& groups) {
-  std::map<std::string, std::optional<Error>> trouble;
+  Troubles trouble;
   std::vector<std::pair<ConsumerGroup::Shard*, std::future<CallResult>>> asked;
   const auto collect = [&] {
     for (auto& [shard, answer] : std::exchange(asked, {})) {
@@ -156,12 +167,7 @@ void add_lags(AskingClient& client, std::vector<ConsumerGroup>& groups) {
   };
   for (ConsumerGroup& group : groups) {
     for (ConsumerGroup::Shard& shard : group.shards) {
-      const auto [known, first] = trouble.try_emplace(shard.stream);
-      if (first) {
-        // The client learns where the shards are.
-        if (const auto found = client.resolve(shard.stream); !found) known->second = found.error();
-      }
-      shard.unavailable = known->second;
+      shard.unavailable = trouble_of(client, shard.stream, trouble);
       if (shard.unavailable) continue;
       const ShardKey key{.stream = shard.stream_id, .shard = shard.number};
       wire::Request request = offsets_request(key);

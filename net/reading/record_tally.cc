@@ -255,6 +255,14 @@ std::vector<std::optional<std::string>> RecordTally::keys_of(const Row& row,
   return keys;
 }
 
+namespace {
+
+std::string key_cell(const std::optional<std::string>& key) {
+  return key ? shortened(visible(*key)) : "(none)";
+}
+
+}  // namespace
+
 std::string RecordTally::chart(Zone zone) const {
   const std::vector<std::string> names = key_names();
   const bool has_figures = !by_.of.empty();
@@ -272,9 +280,7 @@ std::string RecordTally::chart(Zone zone) const {
   for (const Row& row : all) most = std::max(most, row.records);
   for (const Row& row : all) {
     std::vector<std::string>& cells = lines.emplace_back();
-    for (const auto& key : keys_of(row, zone)) {
-      cells.push_back(key ? shortened(visible(*key)) : "(none)");
-    }
+    std::ranges::transform(keys_of(row, zone), std::back_inserter(cells), key_cell);
     cells.resize(names.size(), "(others)");
     cells.push_back(grouped(row.records));
     if (row.numbers.count > 0) {
@@ -296,6 +302,7 @@ std::string RecordTally::json() const {
     if (names.size() == 1 && !row.others) text += fmt::format(R"("value":{},)", text_json(keys[0]));
     if (names.size() > 1) {
       std::vector<std::string> members;
+      members.reserve(keys.size());
       for (std::size_t i = 0; i < keys.size(); ++i) {
         members.push_back(text_json(names[i]) + ":" + text_json(keys[i]));
       }

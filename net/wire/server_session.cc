@@ -144,7 +144,8 @@ bool ServerSession::greet(const wire::Request& request) {
 void ServerSession::welcome() {
   CHECK(greeting_.has_value());
   wire::Response response;
-  response.set_id(*std::exchange(greeting_, std::nullopt));
+  response.set_id(*greeting_);
+  greeting_.reset();
   *response.mutable_hello() = options_.hello;
   handshaken_ = true;
   reader_.set_limits(options_.limits);

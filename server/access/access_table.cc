@@ -1,5 +1,7 @@
 #include "server/access/access_table.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <expected>
@@ -8,7 +10,6 @@
 #include <string_view>
 #include <utility>
 
-#include <fmt/format.h>
 #include "net/tls/login.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
@@ -75,6 +76,19 @@ Result<void> check_user(const User& user, Right right, std::string_view name) {
                   "users set {} --{} '{}'",
                   user.name, right == Right::kGroup ? "use the consumer group" : right_name(right),
                   name, user.name, right_name(right), name));
+}
+
+Result<void> check_login(const AccessTable& users, const net::Login& login, Right right,
+                         std::string_view name) {
+  const User* const user = find_user(users, login);
+  if (user != nullptr) return check_user(*user, right, name);
+  if (login.user.empty()) {
+    return fail(Errc::kUnauthenticated, "the login is wrong: no user has this key");
+  }
+  return fail(Errc::kUnauthenticated,
+              fmt::format("the login is wrong: there is no user '{}' with this key. An "
+                          "administrator makes a new key with: logctl users key add {}",
+                          login.user, login.user));
 }
 
 }  // namespace
@@ -156,15 +170,7 @@ Result<void> check_access(const AccessTable& users, const AccessPolicy& policy,
     return only_nodes();
   }
   if (caller.login != nullptr) {
-    const User* const user = find_user(users, *caller.login);
-    if (user != nullptr) return check_user(*user, right, name);
-    if (caller.login->user.empty()) {
-      return fail(Errc::kUnauthenticated, "the login is wrong: no user has this key");
-    }
-    return fail(Errc::kUnauthenticated,
-                fmt::format("the login is wrong: there is no user '{}' with this key. An "
-                            "administrator makes a new key with: logctl users key add {}",
-                            caller.login->user, caller.login->user));
+    return check_login(users, *caller.login, right, name);
   }
   return check_stranger(users, policy, right);
 }

@@ -14,7 +14,6 @@
 #include "net/client/asking_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
-#include "net/client/client_shell.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"

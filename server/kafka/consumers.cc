@@ -19,14 +19,13 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
-#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/access/caller.h"
 #include "server/consumers/coordinator.h"
 #include "server/consumers/membership.h"
 #include "server/group/data_group.h"
-#include "server/group/group_seat.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
@@ -99,11 +98,11 @@ void with_coordinator(Exchange& exchange, const std::string& name,
         }
       });
   // If the group is not here, `back` reports that.
-  static_cast<void>(exchange.router().on_group(
+  [[maybe_unused]] const auto sent = exchange.router().on_group(
       home->group,
       [key = home->key, use = std::move(use), back = std::move(back)](DataGroup& group) mutable {
         use(group.coordinator(), key, std::move(back));
-      }));
+      });
 }
 
 // `then` gets what is known of the consumer group at this moment; nothing if it does not exist.

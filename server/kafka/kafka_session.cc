@@ -2,13 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -30,7 +28,6 @@
 #include "server/kafka/protocol/codec.h"
 #include "server/service/dispatch.h"
 #include "server/service/rates.h"
-#include "server/service/rights.h"
 #include "storage/format/byte_order.h"
 
 namespace lignum::server::kafka {

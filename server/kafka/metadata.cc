@@ -214,7 +214,7 @@ class Description {
     const auto route = std::ranges::find_if(
         nodes, [node](const net::NodeRoute& each) { return each.replica.node == node; });
     if (logged_in_ && route != nodes.end() && !route->zone.empty()) info->rack = route->zone;
-    brokers_.emplace(info->node, *std::move(info));
+    brokers_.emplace(info->node, *info);
   }
 
   // What all partitions in this group have in common.
@@ -222,7 +222,7 @@ class Description {
     Metadata::Response::Partition partition;
     if (auto leader = leader_info(job_, group)) {
       partition.leader = leader->node;
-      brokers_.emplace(leader->node, *std::move(leader));
+      brokers_.emplace(leader->node, *leader);
     } else {
       partition.error = Code::kLeaderNotAvailable;
     }

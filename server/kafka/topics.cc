@@ -121,9 +121,9 @@ Trouble trouble_of(const Error& error) {
 }
 
 template <class Answer>
-void set_trouble(Answer& answer, Trouble why) {
+void set_trouble(Answer& answer, const Trouble& why) {
   answer.error = why.code;
-  if constexpr (requires { answer.message; }) answer.message = std::move(why.message);
+  if constexpr (requires { answer.message; }) answer.message = why.message;
 }
 
 std::unexpected<Trouble> too_many() {

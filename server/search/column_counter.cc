@@ -121,7 +121,7 @@ void ColumnCounter::empty_dense() {
   dense_keys_.clear();
 }
 
-void ColumnCounter::count(Counts& counts) {
+void ColumnCounter::note_names(Counts& counts) {
   for (const std::uint16_t code : names_to_note_) {
     if (noted_[code]) continue;
     noted_[code] = true;
@@ -129,6 +129,10 @@ void ColumnCounter::count(Counts& counts) {
       query::note_other_field(name, counts);
     }
   }
+}
+
+void ColumnCounter::count(Counts& counts) {
+  note_names(counts);
   const std::span<const std::uint8_t> chosen = chosen_;
   const std::span<const std::uint64_t> keys = keys_;
   if (interval_ && !dense_.empty()) {

@@ -64,6 +64,7 @@ class ColumnCounter {
   [[nodiscard]] bool check_codes(PartOf part);
   [[nodiscard]] bool note_names(std::size_t record);
   void empty_dense();
+  void note_names(Counts& counts);
 
   storage::Finder& finder_;
   const CountBy& by_;

@@ -171,6 +171,15 @@ bool RecordCounter::count_whole(const EntryHeader& batch) {
   return true;
 }
 
+std::size_t RecordCounter::note_found(const ReadRecord& record) {
+  const Found& found =
+      found_.emplace_back(query::group_of(wish_.by, record), query::number_of(wish_.by, record));
+  if (!wish_.by.field.empty() && !found.group.value) {
+    for (const FieldView& other : record.fields) query::note_other_field(other.name, counts_);
+  }
+  return encoded_bytes(found.group) + (found.number ? kNumbersBytes + kRoundedBytes : 0);
+}
+
 RecordCounter::Verdict RecordCounter::look(const Entry& batch) {
   const EntryHeader& header = batch.header;
   const Share share = query_.share_of(facts_of(header));
@@ -200,12 +209,7 @@ RecordCounter::Verdict RecordCounter::look(const Entry& batch) {
     const bool counts = record.offset >= wish_.from && record.offset < wish_.below &&
                         (level_bit(record.level) & wish_.level_mask) != 0 &&
                         (share == Share::kAll || query_.matches(record));
-    if (!counts) continue;
-    const Found& found =
-        found_.emplace_back(query::group_of(wish_.by, record), query::number_of(wish_.by, record));
-    found_bytes += encoded_bytes(found.group) + (found.number ? kNumbersBytes + kRoundedBytes : 0);
-    if (wish_.by.field.empty() || found.group.value) continue;
-    for (const FieldView& other : record.fields) query::note_other_field(other.name, counts_);
+    if (counts) found_bytes += note_found(record);
   }
   if (reply_bytes() + found_bytes > kReplyBytesMax) return {.wanted = true, .bytes = bytes};
   for (Found& found : found_) add(std::move(found.group), found.number, 1);

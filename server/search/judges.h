@@ -74,6 +74,8 @@ class RecordCounter final : public storage::BatchJudge {
 
   // Counts a batch by its header alone, if all its records are in one group.
   [[nodiscard]] bool count_whole(const EntryHeader& batch);
+  // Adds it to found_. Returns the most bytes that it adds to the reply.
+  [[nodiscard]] std::size_t note_found(const ReadRecord& record);
   void add(RecordGroup group, std::optional<double> number, std::uint64_t records);
   // The most that one group of columns_ takes in the reply, and that all groups do.
   [[nodiscard]] std::size_t group_bytes() const;

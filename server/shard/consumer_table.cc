@@ -1,5 +1,7 @@
 #include "server/shard/consumer_table.h"
 
+#include <google/protobuf/repeated_ptr_field.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>

@@ -1,11 +1,11 @@
 // Compares Kafka's protocol with Lignum's own: the same batches, written and read in turns through
 // one connection each. Usage: kafka_bench PORT, against a single node on this machine.
 
-#include <arpa/inet.h>
 #include <fmt/format.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
+#include <sys/types.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -31,6 +31,7 @@
 #include "net/rpc/rpc_server.h"
 #include "net/wire/buffers.h"
 #include "net/wire/message.h"
+#include "net/wire/rpc_session.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "tests/net/raw_client.h"

@@ -43,6 +43,7 @@
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
+#include "storage/log/segment_index.h"
 #include "tests/storage/log_world.h"
 #include "tests/storage/proof.h"
 
@@ -212,6 +213,22 @@ void each_record(const Entry& batch, Visit visit) {
   }
 }
 
+// What the finder of `record`, which is alone in the batch `one`, says about the query.
+query::Share checked_share(const query::Query& query, storage::Finder& finder, const Entry& one,
+                           const ReadRecord& record) {
+  Sieve sieve(query, finder);
+  const query::Share share = sieve.shares_of(finder.batches().front(), 1).front();
+  const bool may_match =
+      query::Prefilter(query.root(), one.payload.bytes()).may_match(one.payload.bytes());
+  if (share == query::Share::kUnknown && may_match) return share;
+  TailOptions text;
+  query.apply_to(text);
+  EXPECT_TRUE(query.matches(record) ? may_match && share != query::Share::kNone
+                                    : share != query::Share::kAll)
+      << text.query;
+  return share;
+}
+
 // A finder with one record knows most about it, and so has most chances to be wrong.
 TEST(Sieve, NeitherItNorThePrefilterContradictsTheMatcher) {
   Odd odd(1);
@@ -227,20 +244,10 @@ TEST(Sieve, NeitherItNorThePrefilterContradictsTheMatcher) {
     writer.add(batch, describe_batch);
     storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
     const Entry one = batch_of({made}, Offset());
+    SCOPED_TRACE(made.text);
     each_record(one, [&](const ReadRecord& record) {
-      for (const query::Query& query : queries) {
-        Sieve sieve(query, finder);
-        const query::Share share = sieve.shares_of(finder.batches().front(), 1).front();
-        ++answers[share];
-        const bool may_match =
-            query::Prefilter(query.root(), one.payload.bytes()).may_match(one.payload.bytes());
-        if (share == query::Share::kUnknown && may_match) continue;
-        TailOptions text;
-        query.apply_to(text);
-        ASSERT_TRUE(query.matches(record) ? may_match && share != query::Share::kNone
-                                          : share != query::Share::kAll)
-            << text.query << " of record " << i << ": " << made.text;
-      }
+      for (const query::Query& query : queries)
+        ++answers[checked_share(query, finder, one, record)];
     });
     if (HasFailure()) return;
   }
