@@ -52,6 +52,7 @@ lignum_library(lignum_cli
   APART
     append_stream.cc
     consumers.cc
+    shards.cc
   PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_intake lignum_query lignum_reading
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_edges lignum_bench lignum_scrub lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH

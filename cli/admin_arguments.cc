@@ -294,4 +294,50 @@ Result<Verb> ConsumerArguments::verb(const CLI::App& consumers, TimeUs now) cons
   return ConsumersDescribeOptions{.name = name, .format = format};
 }
 
+void ShardArguments::declare(CLI::App& app) {
+  CLI::App* shards = app.add_subcommand("shards", "List the busiest shards, or move one");
+  shards->require_subcommand(1);
+  shards->footer(help::kShards);
+  CLI::App* list = shards->add_subcommand("ls", "Show what is busy, and where");
+  list->add_option("STREAM", stream, "Show all shards of this stream, also idle ones");
+  list->footer(help::kShardsList);
+  CLI::App* move = shards->add_subcommand("move", "Let a shard continue in another group");
+  move->add_option("SHARD", stream, "The shard, as STREAM/SHARD")->required();
+  move->add_option("--to", to, "The number of the group")->required();
+  move->footer(help::kShardsMove);
+  CLI::App* balance =
+      app.add_subcommand("balance", "Show what the cluster moves by itself, and why");
+  balance->add_option("STATE", state, "Switch it on or off");
+  balance->add_flag("--dry-run", dry_run,
+                    "Show all moves that it would make, even while it is off");
+  balance->footer(help::kBalance);
+  for (CLI::App* verb : {list, balance})
+    verb->add_option("-o,--output", output, "table or json [table]");
+}
+
+Result<Verb> ShardArguments::verb(const CLI::App& parsed) const {
+  TRY_ASSIGN(format, parse_list_format(output));
+  if (parsed.get_name() == "balance") {
+    if (!state.empty() && state != "on" && state != "off") {
+      return fail(Errc::kInvalidArgument, "balance takes 'on' or 'off', not '" + state + "'");
+    }
+    BalanceOptions options{.on = std::nullopt, .dry_run = dry_run, .format = format};
+    if (!state.empty() && !dry_run) options.on = state == "on";
+    return options;
+  }
+  if (parsed.get_subcommands().front()->get_name() == "ls") {
+    return ShardsListOptions{.stream = stream, .format = format};
+  }
+  TRY_ASSIGN(name, parse_shard_name(stream));
+  if (!name.shard) {
+    return fail(Errc::kInvalidArgument, "name one shard, such as " + name.stream +
+                                            "/0; 'logctl shards ls " + name.stream +
+                                            "' lists them");
+  }
+  TRY_ASSIGN(group, flag_value("--to", parse_whole_number(to, UINT32_MAX)));
+  return ShardsMoveOptions{.stream = name.stream,
+                           .shard = *name.shard,
+                           .to = GroupId(static_cast<std::uint32_t>(group))};
+}
+
 }  // namespace lignum::cli

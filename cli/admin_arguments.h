@@ -1,6 +1,6 @@
 #pragma once
 
-// The arguments of the verbs for users, logins, backups and consumer groups.
+// The arguments of the verbs for users, logins, backups, consumer groups and shards.
 
 #include <optional>
 #include <string>
@@ -75,6 +75,20 @@ struct ConsumerArguments {
   void declare(CLI::App& app);
   // Returns the options after `app` has parsed `consumers`. Relative times count from `now`.
   [[nodiscard]] Result<Verb> verb(const CLI::App& consumers, TimeUs now) const;
+};
+
+// The arguments of `logctl shards ...` and `logctl balance`, between declare() and verb().
+struct ShardArguments {
+  std::string stream;  // for a move: STREAM/SHARD
+  std::string to;
+  std::string state;
+  std::string output = "table";
+  bool dry_run = false;
+
+  // Adds the verbs to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the options after `app` has parsed `parsed`, one of the two.
+  [[nodiscard]] Result<Verb> verb(const CLI::App& parsed) const;
 };
 
 }  // namespace lignum::cli

@@ -1,7 +1,6 @@
 #include "cli/command_line.h"
 
 #include <fmt/format.h>
-#include <string_view>
 
 #include <CLI/App.hpp>
 #include <CLI/Config.hpp>
@@ -14,6 +13,7 @@
 #include <limits>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -69,6 +69,7 @@ struct Words {
   CompleteOptions complete;
   ContextOptions context_options;
   ConsumerArguments consumers;
+  ShardArguments moves;
   UserArguments users;
   BackupArguments backup;
   BenchCommand bench;
@@ -203,7 +204,7 @@ void declare_rest(CLI::App& app, Words& words) {
   CLI::App* groups = app.add_subcommand("groups", "Add data groups to the cluster");
   groups->require_subcommand(1);
   groups->footer(help::kGroups);
-  groups->add_subcommand("add", "Add data groups, which streams created later use, too")
+  groups->add_subcommand("add", "Add data groups, which then take their share of the load")
       ->add_option("COUNT", words.groups, "How many")
       ->required();
   CLI::App* completion =
@@ -222,6 +223,7 @@ void declare(CLI::App& app, Words& words) {
   words.count.declare(app);
   declare_streams(app, words);
   words.consumers.declare(app);
+  words.moves.declare(app);
   declare_rest(app, words);
 }
 
@@ -380,6 +382,7 @@ Result<Verb> chosen_verb(const CLI::App& app, const Words& words, TimeUs now) {
   }
   if (name == "streams") return streams_verb(verb, words, now);
   if (name == "consumers") return words.consumers.verb(verb, now);
+  if (name == "shards" || name == "balance") return words.moves.verb(verb);
   if (name == "node") return node_verb(verb, words);
   if (name == "groups") return groups_verb(words);
   if (name == "context") return context_verb(verb, words);

@@ -107,7 +107,7 @@ NameKind name_at_end(const CLI::App& app, const WordList& words) {
   if (verb == "follow" && is_file) return NameKind::kNone;
   if (verb == "consumers seek" && words[words.size() - 2] != "seek") return NameKind::kStream;
   using Row = std::pair<std::string_view, NameKind>;
-  static constexpr std::array<Row, 21> kVerbs = {{{"append", NameKind::kStream},
+  static constexpr std::array<Row, 23> kVerbs = {{{"append", NameKind::kStream},
                                                   {"follow", NameKind::kStream},
                                                   {"read", NameKind::kStream},
                                                   {"tail", NameKind::kStream},
@@ -116,6 +116,8 @@ NameKind name_at_end(const CLI::App& app, const WordList& words) {
                                                   {"streams set", NameKind::kStream},
                                                   {"streams trim", NameKind::kStream},
                                                   {"streams delete", NameKind::kStream},
+                                                  {"shards ls", NameKind::kStream},
+                                                  {"shards move", NameKind::kStream},
                                                   {"consumers describe", NameKind::kConsumers},
                                                   {"consumers seek", NameKind::kConsumers},
                                                   {"consumers delete", NameKind::kConsumers},

@@ -192,6 +192,37 @@ If standard input is not a terminal, --yes is needed.
 Example:
   logctl consumers delete billing --yes)";
 
+inline constexpr const char* kShards = R"(
+A stream has shards. Each takes its appends in one group, and one node leads that group.
+
+Examples:
+  logctl shards ls                    # the busiest first
+  logctl shards move web/0 --to 7)";
+
+inline constexpr const char* kShardsList = R"(
+The rates are those of the last ten seconds. NODE leads the group. OLDER names the groups that have
+older records of a shard that has moved.
+
+Examples:
+  logctl shards ls
+  logctl shards ls web -o json)";
+
+inline constexpr const char* kShardsMove = R"(
+Appends pause for a moment and continue in the other group. Old records stay where they are, and
+readers go on by themselves. The cluster moves busy shards by itself: see 'logctl balance'.
+
+Example:
+  logctl shards move web/0 --to 7)";
+
+inline constexpr const char* kBalance = R"(
+The cluster moves shards from busy groups to idle ones, and replicas away from full disks.
+
+Examples:
+  logctl balance              # what it did, what comes next, and why
+  logctl balance off
+  logctl balance --dry-run    # all that it would do now
+  logctl balance on)";
+
 inline constexpr const char* kStat = R"(
 Examples:
   logctl stat
@@ -302,7 +333,7 @@ Examples:
 
 inline constexpr const char* kGroups = R"(
 A group is replicated on three nodes. With more nodes than that, more groups spread the load better:
-two or three for each node are enough. Streams that exist stay in their groups.
+two or three for each node are enough. Busy shards move there by themselves: see 'logctl balance'.
 
 Examples:
   logctl groups add 8)";

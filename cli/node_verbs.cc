@@ -279,7 +279,9 @@ Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
     pause_for(kPause);
   }
   session.terminal.status(
-      fmt::format("the cluster has {} data groups now; new streams use all of them", *groups));
+      fmt::format("the cluster has {} data groups now; new streams use all of them, and busy "
+                  "shards move there ('logctl balance')",
+                  *groups));
   return ExitCode::kOk;
 }
 

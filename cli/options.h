@@ -170,6 +170,22 @@ struct ConsumersDeleteOptions {
   bool yes = false;
   bool dry_run = false;
 };
+struct ShardsListOptions {
+  // Empty: all streams.
+  std::string stream;
+  ListFormat format = ListFormat::kTable;
+};
+struct ShardsMoveOptions {
+  std::string stream;
+  ShardNumber shard;
+  GroupId to;
+};
+struct BalanceOptions {
+  // Empty: only show.
+  std::optional<bool> on;
+  bool dry_run = false;
+  ListFormat format = ListFormat::kTable;
+};
 struct StatOptions {
   ListFormat format = ListFormat::kTable;
 };
@@ -281,18 +297,17 @@ struct ContextOptions {
   ListFormat format = ListFormat::kTable;
 };
 
-using Verb =
-    std::variant<AppendOptions, FollowOptions, ReadOptions, CountOptions, StreamsCreateOptions,
-                 StreamsListOptions, StreamsDescribeOptions, StreamsSetOptions, StreamsTrimOptions,
-                 StreamsDeleteOptions, StatOptions, ClusterStatusOptions, ClusterWatchOptions,
-                 ClusterVerifyOptions, NodeChangeOptions, GroupsAddOptions, LogLevelOptions,
-                 VersionOptions, CompletionOptions, CompleteOptions, ContextOptions,
-                 BenchAppendOptions, BenchLimitOptions, BenchReadOptions, VerifyOptions,
-                 UsersAddOptions, UsersSetOptions, UsersListOptions, UsersRemoveOptions,
-                 KeyAddOptions, KeyRemoveOptions, LoginOptions, LogoutOptions, WhoamiOptions,
-                 ClusterKeyOptions, BackupCreateOptions, BackupListOptions, BackupVerifyOptions,
-                 BackupRemoveOptions, ConsumersListOptions, ConsumersDescribeOptions,
-                 ConsumersSeekOptions, ConsumersDeleteOptions>;
+using Verb = std::variant<
+    AppendOptions, FollowOptions, ReadOptions, CountOptions, StreamsCreateOptions,
+    StreamsListOptions, StreamsDescribeOptions, StreamsSetOptions, StreamsTrimOptions,
+    StreamsDeleteOptions, StatOptions, ClusterStatusOptions, ClusterWatchOptions,
+    ClusterVerifyOptions, NodeChangeOptions, GroupsAddOptions, LogLevelOptions, VersionOptions,
+    CompletionOptions, CompleteOptions, ContextOptions, BenchAppendOptions, BenchLimitOptions,
+    BenchReadOptions, VerifyOptions, UsersAddOptions, UsersSetOptions, UsersListOptions,
+    UsersRemoveOptions, KeyAddOptions, KeyRemoveOptions, LoginOptions, LogoutOptions, WhoamiOptions,
+    ClusterKeyOptions, BackupCreateOptions, BackupListOptions, BackupVerifyOptions,
+    BackupRemoveOptions, ConsumersListOptions, ConsumersDescribeOptions, ConsumersSeekOptions,
+    ConsumersDeleteOptions, ShardsListOptions, ShardsMoveOptions, BalanceOptions>;
 
 struct CommandLine {
   GlobalOptions global;

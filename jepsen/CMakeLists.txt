@@ -24,6 +24,7 @@ lignum_library(lignum_simulator
           sim/user.cc sim/user_trims.cc sim/workload.cc sim/world.cc
   APART
     sim/backups.cc
+    sim/moves.cc
     sim/wanderer.cc
     sim/user_reads.cc
   PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer lignum_client lignum_routing

@@ -25,7 +25,7 @@ function(lignum_schema_library name)
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf-lite)
 endfunction()
 
-lignum_schema_library(lignum_wire_schema access client cluster consumers counts)
+lignum_schema_library(lignum_wire_schema access client cluster consumers counts moves)
 lignum_schema_library(lignum_peer_schema peer)
 
 # Who is who: keys, and encrypted connections.
@@ -95,6 +95,7 @@ lignum_library(lignum_client
     client/client_convert.cc
     client/client_core.cc
     client/client_shell.cc
+    client/client_shards.cc
     client/client_socket.cc
     client/client_tail.cc
     client/client_admin.cc

@@ -8,7 +8,9 @@ lignum_library(lignum_state
     meta/cluster_map.cc
     meta/meta_records.cc
     meta/meta_state.cc
+    meta/move_book.cc
     meta/placement.cc
+    meta/shard_balance.cc
     meta/stream_limits.cc
     meta/stream_settings.cc
     meta/user_book.cc
@@ -36,6 +38,7 @@ lignum_library(lignum_group
     group/group_reader.cc
     group/group_seat.cc
     group/idle_work.cc
+    group/load_meter.cc
     group/member_keeper.cc
     group/meta_group.cc
     group/meta_group_commands.cc
@@ -44,6 +47,7 @@ lignum_library(lignum_group
     group/placer.cc
     group/retainer.cc
     group/seat_keeper.cc
+    group/shard_mover.cc
     group/shard_reader.cc
     group/size_keeper.cc
     group/stream_sizes.cc
@@ -67,7 +71,8 @@ lignum_library(lignum_group
     snapshot/snapshot_receiver.cc
     snapshot/snapshot_sender.cc
     router.cc
-  PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema fmt::fmt)
+  PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
+    lignum_wire_schema fmt::fmt)
 
 # Queries and counts on the records of a shard, with finders where there are some.
 lignum_library(lignum_search
@@ -81,17 +86,22 @@ lignum_library(lignum_search
 lignum_library(lignum_service
   SOURCES
     service/append.cc
+    service/balancer.cc
     service/call.cc
     service/cluster.cc
     service/consumers.cc
     service/dispatch.cc
+    service/loads.cc
     service/node.cc
     service/rates.cc
     service/read.cc
     service/rights.cc
+    service/sections.cc
+    service/shards.cc
     service/streams.cc
     service/users.cc
-  PUBLIC lignum_group lignum_search lignum_wire_schema)
+  PUBLIC lignum_group lignum_search lignum_wire_schema
+  PRIVATE lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
 lignum_library(lignum_kafka

@@ -1,5 +1,6 @@
 #include "server/app.h"
 
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -21,7 +22,6 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/rpc/lanes.h"
@@ -162,6 +162,8 @@ void App::Impl::watch_directory() {
       logging_.write(Severity::kWarn,
                      "the cluster's token is not stored yet: " + kept.error().message());
     }
+    services_->balancer->on_tick(*services_);
+    front_ends_->clients().on_tick();
     if (http_) http_->on_tick();
     if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);
     certificate_->on_tick(keys_.keys().get(), clock_.now().wall_us / 1000);
@@ -288,6 +290,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   server_ = std::make_unique<net::RpcServer>(options, lanes_->contexts(), front_ends_->handler());
   TRY(server_->bind());
   front_ends_->set_endpoint(bound_address());
+  host_->router().set_inner_client(std::bind_front(&FrontEnds::ask_cluster, front_ends_.get()));
   const std::vector<boost::asio::io_context*> lanes = lanes_->contexts();
   links_ = std::make_unique<ClusterLinks>(ClusterLinks::Parts{
       .host = *host_,
@@ -339,6 +342,7 @@ NodeFacts App::Impl::node_facts() {
                                                   .count());
           },
       .disk_free_bytes = [this] { return storage_->root().free_bytes().value_or(0); },
+      .disk_use = [this] { return disk_use(settings_.options.data); },
       .resident_bytes = resident_bytes,
       .cpu_us = process_cpu_us,
       .connections =

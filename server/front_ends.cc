@@ -39,11 +39,7 @@ FrontEnds::FrontEnds(Parts parts)
       broker_{.node = parts.node,
               .is_open = [this] { return handler_.is_open(); },
               .serve = std::bind_front(&ServiceHandler::serve, &handler_),
-              .ask_cluster =
-                  [this](net::Call call, net::Moment time_limit) {
-                    clients_->now()->start_call(std::move(call),
-                                                std::chrono::microseconds(time_limit));
-                  },
+              .ask_cluster = std::bind_front(&FrontEnds::ask_cluster, this),
               .is_alive = std::move(parts.is_alive),
               .note = std::bind_front(&AccessLog::note, &access_log_),
               .warn = [&logging = parts.logging](
@@ -62,6 +58,10 @@ void FrontEnds::serve_kafka(net::RpcServerOptions& options) {
 
 void FrontEnds::set_endpoint(std::string endpoint) {
   clients_ = std::make_unique<InnerClients>(broker_.node, std::move(endpoint));
+}
+
+void FrontEnds::ask_cluster(net::Call call, net::Moment time_limit) {
+  clients_->now()->start_call(std::move(call), std::chrono::microseconds(time_limit));
 }
 
 void FrontEnds::cancel_clients() {

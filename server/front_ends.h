@@ -4,7 +4,9 @@
 #include <memory>
 #include <string>
 
+#include "net/client/call.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/moment.h"
 #include "raft/base/types.h"
 #include "server/group/meta_group.h"
 #include "server/kafka/broker.h"
@@ -45,6 +47,8 @@ class FrontEnds {
   [[nodiscard]] AccessLog& access_log() { return access_log_; }
   // Valid after set_endpoint().
   [[nodiscard]] InnerClients& clients() { return *clients_; }
+  // See ClientShell::start_call(). Valid after set_endpoint().
+  void ask_cluster(net::Call call, net::Moment time_limit);
   // Ends what the node's own client does, and all that it is asked later.
   void cancel_clients();
   // Ends its thread. Called when the lanes have stopped, and before they are destroyed.

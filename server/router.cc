@@ -1,7 +1,7 @@
 #include "server/router.h"
 
-#include <algorithm>
-#include <cstddef>
+#include <fmt/format.h>
+
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -10,19 +10,32 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
+#include "net/client/call.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "server/access/caller.h"
 #include "server/base/halted.h"
 #include "server/base/ports.h"
 #include "server/group/group.h"
 #include "server/group/group_seat.h"
 #include "server/group/requests.h"
-#include "server/group/stream_sizes.h"
 
 namespace lignum::server {
+
+namespace {
+
+// The catalogue has the section, or will never have it.
+bool is_settled(const net::RoutingTable& table, ShardKey stored) {
+  const ShardKey shard = net::shard_of(stored);
+  const net::StreamRoute* const stream = table.find(shard);
+  return stream == nullptr ? table.is_deleted(shard.stream)
+                           : net::section_of(stored) <= stream->newest(shard.shard).number;
+}
+
+}  // namespace
 
 Router::TablePtr Router::table() const {
   const MutexLock lock(mutex_);
@@ -32,7 +45,45 @@ Router::TablePtr Router::table() const {
 void Router::set_table(TablePtr table) {
   if (table->nodes().size() > 1) alone_ = false;
   const MutexLock lock(mutex_);
+  std::erase_if(learned_, [&table](const auto& each) { return is_settled(*table, each.first); });
+  has_learned_ = !learned_.empty();
   table_ = std::move(table);
+}
+
+void Router::learn_section(ShardKey shard, const net::Section& section) {
+  const ShardKey stored = net::stored_key(shard, section.number);
+  const MutexLock lock(mutex_);
+  if (table_ != nullptr && is_settled(*table_, stored)) return;
+  learned_.insert_or_assign(stored, section);
+  has_learned_ = true;
+}
+
+std::optional<net::Section> Router::learned(ShardKey shard, std::uint32_t section) const {
+  if (!has_learned_) return std::nullopt;
+  const MutexLock lock(mutex_);
+  const auto found = learned_.find(net::stored_key(shard, section));
+  return found == learned_.end() ? std::nullopt : std::optional(found->second);
+}
+
+std::vector<net::Section> Router::sections(const net::StreamRoute& stream,
+                                           ShardNumber shard) const {
+  std::vector<net::Section> all = stream.sections(shard);
+  while (const auto next = learned({.stream = stream.id, .shard = shard}, all.back().number + 1)) {
+    all.push_back(*next);
+  }
+  return all;
+}
+
+net::Section Router::newest_section(const net::StreamRoute& stream, ShardNumber shard) const {
+  return has_learned_ ? sections(stream, shard).back() : stream.newest(shard);
+}
+
+void Router::ask(net::Call call, std::int64_t limit_us) const {
+  call.request.set_acts_for(Caller::kNode);
+  if (inner_client_) return inner_client_(std::move(call), limit_us);
+  net::CallResult result;
+  result.error = Error(Errc::kUnavailable, "this node cannot ask others");
+  call.done(std::move(result));
 }
 
 std::string Router::cluster_token() const {

@@ -9,8 +9,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
+#include "net/client/call.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
@@ -47,7 +51,7 @@ class Router {
   // True if this node knows no other node in the cluster. May be called from any thread.
   [[nodiscard]] bool alone() const { return alone_; }
 
-  // The newest routing table; never null. May be called from any thread.
+  // The newest routing table; null only until group 0 is open. May be called from any thread.
   [[nodiscard]] TablePtr table() const EXCLUDES(mutex_);
   // Called on the meta group's lane.
   void set_table(TablePtr table) EXCLUDES(mutex_);
@@ -78,6 +82,22 @@ class Router {
   // thread.
   [[nodiscard]] bool may_note_key(std::int64_t monotonic_us) const;
 
+  // The sections of a shard of `stream`: those of the catalogue, and later ones that the groups of
+  // this node know of. So a shard continues without group 0. From any thread.
+  [[nodiscard]] std::vector<net::Section> sections(const net::StreamRoute& stream,
+                                                   ShardNumber shard) const;
+  [[nodiscard]] net::Section newest_section(const net::StreamRoute& stream,
+                                            ShardNumber shard) const;
+  // A group has applied an entry that begins this section. From any thread.
+  void learn_section(ShardKey shard, const net::Section& section) EXCLUDES(mutex_);
+
+  // Sends a request of this node through its inner client, which finds leaders and retries. It
+  // ends within `limit_us`, and `call.done` runs on any thread. From any thread.
+  void ask(net::Call call, std::int64_t limit_us) const;
+  // Called before the groups start. Without a client, ask() fails with kUnavailable.
+  using InnerClient = std::function<void(net::Call, std::int64_t limit_us)>;
+  void set_inner_client(InnerClient client) { inner_client_ = std::move(client); }
+
   // Runs `use` on the lane of `group`. If this node has no replica of it the refusal is kNotLeader
   // and names a node that should have one. kHalted for a group that could not be opened, kNotFound
   // for one that does not exist. Then `use` is not called.
@@ -104,6 +124,10 @@ class Router {
   [[nodiscard]] Now now() const;
 
  private:
+  [[nodiscard]] std::optional<net::Section> learned(ShardKey shard, std::uint32_t section) const
+      EXCLUDES(mutex_);
+
+  InnerClient inner_client_;
   GroupSeat* meta_ = nullptr;
   NodeId node_;
   std::atomic<bool> alone_ = true;
@@ -114,6 +138,9 @@ class Router {
   AppendCounters appended_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);
+  // By stored key, until the catalogue lists them. Nearly always there are none.
+  std::map<ShardKey, net::Section> learned_ GUARDED_BY(mutex_);
+  std::atomic<bool> has_learned_ = false;
   std::string cluster_token_ GUARDED_BY(mutex_);
   UsersPtr users_ GUARDED_BY(mutex_) = std::make_shared<const AccessTable>();
   SeatsPtr seats_ GUARDED_BY(mutex_) = std::make_shared<const Seats>();

@@ -10,6 +10,7 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/error.h"
@@ -62,6 +63,17 @@ Deed deed_of(const wire::ConsumersRequest& consumers) {
   return {.action = "list consumers", .name = consumers.name(), .changes = false};
 }
 
+Deed deed_of(const wire::ShardsRequest& shards) {
+  if (shards.has_move()) {
+    const wire::MoveWish& move = shards.move();
+    return {.action = "move shard",
+            .name = fmt::format("{}/{}:{}", move.stream(), move.shard(), move.group())};
+  }
+  if (!shards.has_balance()) return {.action = "list shards", .changes = false};
+  if (!shards.balance().has_on()) return {.action = "show balance", .changes = false};
+  return {.action = "switch balance", .name = shards.balance().on() ? "on" : "off"};
+}
+
 Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
   const auto stream = [&] {
@@ -76,6 +88,8 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kDeleteStream:
       return {.action = "delete stream", .name = request.delete_stream().name()};
     case Body::kTrim:
+      // The node that the user has asked has logged it.
+      if (request.has_group()) return {.action = "trim", .changes = false};
       return {.action = "trim",
               .name = fmt::format("{}/{}:{}", stream(), request.trim().shard(),
                                   request.trim().before_offset())};
@@ -95,6 +109,10 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
       return deed_of(request.users());
     case Body::kConsumers:
       return deed_of(request.consumers());
+    case Body::kShards:
+      return deed_of(request.shards());
+    case Body::kSection:
+      return {.action = "move shard", .changes = false};
     case Body::kAppend:
     case Body::kRead:
     case Body::kOffsets:

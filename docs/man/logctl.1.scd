@@ -14,6 +14,8 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
 *logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
+*logctl* *shards* *ls*|*move*++
+*logctl* *balance* [*on*|*off*]++
 *logctl* *stat*++
 *logctl* *verify* [*--map*] _DIR_++
 *logctl* *verify* *--cluster*++
@@ -341,8 +343,15 @@ same work without a log. *bench read* measures the reading of a stream.
 *node log-level* _LEVEL_
 	Changes what a node logs, until it restarts: trace, debug, info, warn or error.
 *groups add* _COUNT_
-	Adds data groups, and waits until they serve. Streams that are created later use them, too. With more
-	than three nodes this spreads the load better.
+	Adds data groups, and waits until they serve. New streams use them, and busy shards move there. With
+	more than three nodes this spreads the load better.
+*shards ls* [_STREAM_]
+	Lists the shards that had appends in the last ten seconds, the busiest first; or all shards of a stream.
+*shards move* _STREAM/SHARD_ *--to* _GROUP_
+	Lets a shard continue in another group. Its old records stay where they are.
+*balance* [*on*|*off*] [*--dry-run*]
+	Shows what the cluster has moved by itself, what comes next, and why; or switches that on or off.
+	*--dry-run* lists all moves that it would make, and changes nothing.
 
 # VERIFY
 

@@ -91,4 +91,20 @@ void undrain(Scene& scene, const Nodes& nodes) {
   }
 }
 
+Nodes move_shards(Scene& scene, const Nodes& nodes) {
+  constexpr std::uint64_t kGroups = 4;
+  const auto client = connect(scene.site);
+  const auto streams = client->list_streams();
+  if (!streams) return {};
+  bool moved = false;
+  for (const StreamDescription& stream : *streams) {
+    const auto& shard = stream.shards[scene.random.below(stream.shards.size())];
+    const std::uint64_t other = (shard.group.value() + scene.random.below(kGroups - 1)) % kGroups;
+    const auto done = client->move_shard(stream.name, shard.number,
+                                         GroupId(static_cast<std::uint32_t>(other + 1)));
+    moved = moved || (done && done->moved);
+  }
+  return moved ? nodes : Nodes{};
+}
+
 }  // namespace lignum::jepsen::live

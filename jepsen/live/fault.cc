@@ -366,6 +366,13 @@ constexpr std::array kKinds = {
               .needs = Needs::kSpare,
               .begin = drain,
               .end = undrain},
+    FaultKind{.name = "move",
+              .begins = "asked to move shards",
+              .ends = "asked to move shards again",
+              .lane = kMoves,
+              .choice = kAll,
+              .begin = move_shards,
+              .end = [](Scene& scene, const Nodes& nodes) { move_shards(scene, nodes); }},
 };
 
 }  // namespace

@@ -25,7 +25,7 @@ struct Scene {
 // A kind of fault that a run can inject. The table of all kinds is in fault.cc.
 struct FaultKind {
   // Faults of one lane never overlap; those of different lanes mix. Each lane has a thread.
-  enum class Lane : std::uint8_t { kProcess, kNetwork, kDisk, kClock, kCatalogue };
+  enum class Lane : std::uint8_t { kProcess, kNetwork, kDisk, kClock, kCatalogue, kMoves };
   // Which nodes a random plan chooses.
   enum class Choice : std::uint8_t {
     kOne,   // any one, or the one that leads the most groups

@@ -1,5 +1,7 @@
 #include "jepsen/sim/audit.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <map>
@@ -8,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/check/history.h"
 #include "jepsen/check/log_check.h"
 #include "jepsen/check/violation.h"
@@ -18,6 +19,7 @@
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"
+#include "net/routing/sections.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -60,6 +62,7 @@ std::vector<ShardKey> Audit::shards() const {
 }
 
 std::vector<Audit::Copy> Audit::copies() const {
+  const std::vector<ShardKey> watched = shards();
   std::vector<Copy> copies;
   for (SimNode* node : nodes_) {
     if (node->state() != SimNode::State::kServing) continue;
@@ -67,14 +70,12 @@ std::vector<Audit::Copy> Audit::copies() const {
     for (const auto& [group, seat] : *seats) {
       const server::DataGroup* const data = seat->data();
       if (data == nullptr || replica_of(*node, group) == nullptr) continue;
-      for (const ShardKey& key : shards()) {
-        const auto status = data->shard_status(key);
-        if (!status) continue;
-        copies.push_back({.node = node,
-                          .extent = {.group = group,
-                                     .shard = key,
-                                     .start = status->bounds.start,
-                                     .next = status->bounds.next}});
+      for (const auto& [stored, section] : data->state().shards()) {
+        if (std::ranges::find(watched, net::shard_of(stored)) == watched.end()) continue;
+        copies.push_back(
+            {.node = node,
+             .extent = {
+                 .group = group, .shard = stored, .start = section.start, .next = section.next}});
       }
     }
   }
@@ -147,21 +148,39 @@ void Audit::judge_image(const SimNode& node, const Result<storage::ImageCheck>& 
                                                check ? check->damage : check.error().describe()));
 }
 
+void Audit::add_logs(ShardKey shard, const Sections& sections) {
+  std::set<HostNumber> holders;
+  for (const auto& [number, copies] : sections) {
+    for (const auto& [node, copy] : copies) holders.insert(node);
+  }
+  for (const HostNumber node : holders) {
+    Offset start;
+    std::vector<Value> values;
+    for (const auto& [number, copies] : sections) {
+      const auto& [from, own] = copies.contains(node) ? copies.at(node) : copies.begin()->second;
+      if (values.empty()) start = from;
+      values.insert(values.end(), own.begin(), own.end());
+    }
+    workload_.history().shard(shard).add_log({.replica = node, .start = start}, values);
+  }
+}
+
 void Audit::judge_all() {
   compare_states();
   const std::vector<Copy> all = copies();
   cut_power();
   check_images();
+  std::map<ShardKey, Sections> shards;
   for (const auto& [node, extent] : all) {
-    const auto values = read_replica_shard(node->disk(), node->plan().segments, extent);
+    auto values = read_replica_shard(node->disk(), node->plan().segments, extent);
     if (!values) {
       return world_.violate(Verdict::kSafety,
                             fmt::format("node {}: {}", node->number(), values.error().describe()));
     }
-    workload_.history()
-        .shard(extent.shard)
-        .add_log({.replica = node->number(), .start = extent.start}, *values);
+    shards[net::shard_of(extent.shard)][net::section_of(extent.shard)][node->number()] = {
+        extent.start, *std::move(values)};
   }
+  for (const auto& [shard, sections] : shards) add_logs(shard, sections);
   tell(world_, check_history(workload_.history()));
 }
 

@@ -1,11 +1,13 @@
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <utility>
 #include <vector>
 
 #include "jepsen/check/history.h"
 #include "jepsen/sim/replica_log.h"
+#include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/workload.h"
 #include "jepsen/sim/world.h"
@@ -42,6 +44,12 @@ class Audit {
     SimNode* node;
     ShardExtent extent;
   };
+  // By section and node: the first offset, and the records from there on.
+  using Sections =
+      std::map<std::uint32_t, std::map<HostNumber, std::pair<Offset, std::vector<Value>>>>;
+  // One log for each node that has a part of the shard. Other nodes lend it the sections that it
+  // lacks.
+  void add_logs(ShardKey shard, const Sections& sections);
   [[nodiscard]] std::vector<ShardKey> shards() const;
   // The copies in all groups that are not halted.
   [[nodiscard]] std::vector<Copy> copies() const;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <expected>
 #include <iterator>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
+#include "jepsen/sim/moves.h"
 #include "jepsen/sim/replica_log.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"
@@ -27,10 +29,10 @@
 #include "net/client/call.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/sections.h"
 #include "net/wire/moment.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/backup/restore.h"
 #include "server/group/offline_node.h"
@@ -55,10 +57,11 @@ bool serves(const SimNode& node) {
 
 }  // namespace
 
-Backups::Backups(World& world, std::vector<SimNode*> nodes, Workload& workload)
+Backups::Backups(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves)
     : world_(world),
       nodes_(std::move(nodes)),
       workload_(workload),
+      moves_(moves),
       random_(world.stream("backups")) {}
 
 bool Backups::wait_until(Moment at) {
@@ -78,17 +81,8 @@ net::CallResult Backups::ask_node(SimNode& node, const wire::Request& request) {
   while (!*answer && world_.now() < deadline && !world_.breach()) {
     if (!world_.queue.step()) break;
   }
-  net::CallResult result{.error = Error(Errc::kTimeout, "no reply"), .response = {}, .payload = {}};
-  const std::optional<server::Answer>& given = *answer;
-  if (!given) return result;
-  result.error = net::failure_of(given->response);
-  result.response = given->response;
-  std::vector<std::byte> payload;
-  for (const Payload& piece : given->payload) {
-    payload.insert(payload.end(), piece.bytes().begin(), piece.bytes().end());
-  }
-  result.payload = Payload(std::move(payload));
-  return result;
+  if (const std::optional<server::Answer>& given = *answer) return result_of(*given);
+  return {.error = Error(Errc::kTimeout, "no reply"), .response = {}, .payload = {}};
 }
 
 net::CallResult Backups::ask(const wire::Request& request) {
@@ -190,13 +184,20 @@ void Backups::judge(const net::BackupOutcome& outcome, Moment invoked) {
   net::BackupFolder folder(store_, net::cluster_name(outcome.backup.cluster_id()));
   const auto disk = restore(folder, outcome.backup);
   if (!disk) return breach(disk.error().message());
+  Extents extents;
   for (const schema::GroupBackup& group : outcome.backup.groups()) {
     // A group may be out of reach, and a stream deleted. But no fault of these runs loses records.
     if (group.missing().contains("are lost")) {
       return world_.violate(Verdict::kSafety, "a backup lacks records: " + group.missing());
     }
     if (!group.has_list() || !group.missing().empty()) continue;
-    const auto read = read_group(folder, group, **disk, invoked);
+    const auto added = add_extents(folder, group, extents);
+    if (!added) return breach(added.error().message());
+  }
+  // The group that is missing may have the end of any shard.
+  if (moves_ && !outcome.complete()) return;
+  for (const auto& [shard, sections] : extents) {
+    const auto read = read_shard(shard, sections, **disk, invoked);
     if (!read) return breach(read.error().message());
   }
 }
@@ -243,26 +244,40 @@ Result<std::unique_ptr<SimDisk>> Backups::restore(net::BackupFolder& folder,
   return disk;
 }
 
-Result<void> Backups::read_group(net::BackupFolder& folder, const schema::GroupBackup& group,
-                                 SimDisk& disk, Moment invoked) {
+Result<void> Backups::add_extents(net::BackupFolder& folder, const schema::GroupBackup& group,
+                                  Extents& extents) const {
   TRY_ASSIGN(state, folder.state(group));
   for (const schema::ShardEnd& shard : state.shards()) {
     const ShardKey key = net::key_of(shard);
     const bool is_watched = std::ranges::find(workload_.streams(), key.stream,
                                               &WorkloadStream::id) != workload_.streams().end();
     if (!is_watched) continue;
-    const ShardExtent extent{.group = GroupId(group.group()),
-                             .shard = key,
-                             .start = Offset(shard.start()),
-                             .next = Offset(shard.next())};
-    TRY_ASSIGN(values, read_replica_shard(disk, nodes_.front()->plan().segments, extent));
-    workload_.history().shard(key).add(Read{.client = workload_.new_client(),
-                                            .from = extent.start,
-                                            .end = extent.next,
+    extents[net::shard_of(key)][net::section_of(key)] = {.group = GroupId(group.group()),
+                                                         .shard = key,
+                                                         .start = Offset(shard.start()),
+                                                         .next = Offset(shard.next())};
+  }
+  return {};
+}
+
+Result<void> Backups::read_shard(ShardKey shard,
+                                 const std::map<std::uint32_t, ShardExtent>& sections,
+                                 SimDisk& disk, Moment invoked) {
+  const Offset end = sections.rbegin()->second.next;
+  Offset from = end;
+  std::vector<Value> values;
+  // A restore leaves out what lies before a section that was trimmed.
+  for (auto at = sections.rbegin(); at != sections.rend() && at->second.next == from; ++at) {
+    TRY_ASSIGN(own, read_replica_shard(disk, nodes_.front()->plan().segments, at->second));
+    values.insert(values.begin(), own.begin(), own.end());
+    from = at->second.start;
+  }
+  workload_.history().shard(shard).add(Read{.client = workload_.new_client(),
+                                            .from = from,
+                                            .end = end,
                                             .invoked = invoked,
                                             .returned = world_.now()},
                                        values);
-  }
   return {};
 }
 

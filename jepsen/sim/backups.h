@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "jepsen/sim/replica_log.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/workload.h"
@@ -108,8 +109,8 @@ class MemoryStore final : public net::BackupStore {
 // missing, changed, or there twice. Owned by a Run.
 class Backups {
  public:
-  // All arguments must outlive this object.
-  Backups(World& world, std::vector<SimNode*> nodes, Workload& workload);
+  // All arguments must outlive this object. `moves`: shards move between groups.
+  Backups(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
 
   // Makes one backup after the other until `end`, or until a breach. Runs the events of the world.
   void make_until(Moment end);
@@ -129,12 +130,19 @@ class Backups {
                                                          const schema::BackupRecord& backup);
   // The number of groups with which a node starts from this disk.
   [[nodiscard]] Result<std::size_t> groups_on(const SimDisk& disk) const;
-  [[nodiscard]] Result<void> read_group(net::BackupFolder& folder, const schema::GroupBackup& group,
+  // What a backup has of each section, by shard.
+  using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
+  [[nodiscard]] Result<void> add_extents(net::BackupFolder& folder,
+                                         const schema::GroupBackup& group, Extents& extents) const;
+  // Adds what the restored disk has of the shard to the history, as a read.
+  [[nodiscard]] Result<void> read_shard(ShardKey shard,
+                                        const std::map<std::uint32_t, ShardExtent>& sections,
                                         SimDisk& disk, Moment invoked);
 
   World& world_;
   const std::vector<SimNode*> nodes_;
   Workload& workload_;
+  const bool moves_;
   Random random_;
   MemoryStore store_;
   // Of a million calls of the store.

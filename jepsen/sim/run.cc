@@ -1,5 +1,7 @@
 #include "jepsen/sim/run.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -13,12 +15,12 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/sim/astray_clocks.h"
 #include "jepsen/sim/audit.h"
 #include "jepsen/sim/backups.h"
 #include "jepsen/sim/churn.h"
 #include "jepsen/sim/faults.h"
+#include "jepsen/sim/moves.h"
 #include "jepsen/sim/rare_paths.h"
 #include "jepsen/sim/rollback.h"
 #include "jepsen/sim/run_plan.h"
@@ -88,6 +90,7 @@ class Run final : public NodeWatcher {
     clocks_ = std::make_unique<AstrayClocks>(world_, all_nodes(), plan.astray);
     promotions_ = std::make_unique<Promotions>(world_, all_nodes());
     tenant_ = std::make_unique<Tenant>(world_, all_nodes(), *workload_);
+    if (plan.moves > 0) moves_ = std::make_unique<Moves>(world_, network_, all_nodes(), plan.moves);
   }
 
   RunReport execute() {
@@ -109,7 +112,10 @@ class Run final : public NodeWatcher {
     return report;
   }
 
-  void on_settled(SimNode& node) override { checks_.look_at(node); }
+  void on_settled(SimNode& node) override {
+    checks_.look_at(node);
+    if (moves_) moves_->look_at(node);
+  }
   void on_send(SimNode& node, const net::PeerMessage& message) override {
     checks_.on_send(node, message);
   }
@@ -159,6 +165,13 @@ class Run final : public NodeWatcher {
     }
   }
 
+  void set_weather(const LinkWeather& weather) {
+    for (HostNumber from = 0; from < network_.hosts(); ++from) {
+      for (HostNumber to = 0; to < network_.hosts(); ++to)
+        network_.link(from, to).weather = weather;
+    }
+  }
+
   void play() {
     phase(1, "setup");
     clocks_->set_always_wrong();
@@ -168,19 +181,17 @@ class Run final : public NodeWatcher {
       return late("the streams could not be made");
     }
     phase(2, "fire");
-    for (HostNumber from = 0; from < network_.hosts(); ++from) {
-      for (HostNumber to = 0; to < network_.hosts(); ++to) {
-        network_.link(from, to).weather = plan_.weather;
-      }
-    }
+    set_weather(plan_.weather);
     for (const auto& node : nodes_) node->set_pace(plan_.faults.pace);
     faults_->begin();
     clocks_->begin();
     promotions_->begin();
     // What the users may do is promised only as long as group 0 survives.
     if (!plan_.faults.beyond) tenant_->begin();
+    if (moves_) moves_->begin();
     if (plan_.backups) {
-      Backups(world_, all_nodes(), *workload_).make_until(world_.now() + plan_.fire);
+      Backups(world_, all_nodes(), *workload_, plan_.moves > 0)
+          .make_until(world_.now() + plan_.fire);
       if (world_.breach()) return;
     } else if (!wait(plan_.fire)) {
       return;
@@ -191,10 +202,9 @@ class Run final : public NodeWatcher {
     clocks_->end();
     promotions_->end();
     tenant_->end();
+    if (moves_) moves_->end();
     faults_->end(plan_.held_down);
-    for (HostNumber from = 0; from < network_.hosts(); ++from) {
-      for (HostNumber to = 0; to < network_.hosts(); ++to) network_.link(from, to).weather = {};
-    }
+    set_weather({});
     if (plan_.faults.beyond) {
       faults_->release();
       return play_rest();
@@ -318,7 +328,7 @@ class Run final : public NodeWatcher {
     HostNumber node = 0;
     std::optional<GroupId> group{};
     const server::Replica* halted = nullptr;
-    // See Growth::unfinished().
+    // See Growth::unfinished() and Moves::unfinished().
     std::string unfinished{};
     // It holds a shard of a stream that was deleted.
     bool leaks = false;
@@ -354,7 +364,8 @@ class Run final : public NodeWatcher {
   }
 
   std::string unfinished() const {
-    return plan_.faults.growth > 0 ? faults_->growth().unfinished() : std::string();
+    std::string left = plan_.faults.growth > 0 ? faults_->growth().unfinished() : std::string();
+    return left.empty() && moves_ ? moves_->unfinished() : left;
   }
   bool lacks_groups(std::size_t replicas) const {
     return plan_.faults.growth == 0 && replicas != plan_.node.data_groups + 1;
@@ -444,6 +455,7 @@ class Run final : public NodeWatcher {
   std::unique_ptr<AstrayClocks> clocks_;
   std::unique_ptr<Promotions> promotions_;
   std::unique_ptr<Tenant> tenant_;
+  std::unique_ptr<Moves> moves_;
 };
 
 }  // namespace

@@ -1,5 +1,7 @@
 #include "jepsen/sim/run_plan.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cstddef>
@@ -7,7 +9,6 @@
 #include <string>
 #include <string_view>
 
-#include <fmt/format.h>
 #include "jepsen/sim/faults.h"
 #include "jepsen/sim/rare_paths.h"
 #include "jepsen/sim/sim_network.h"
@@ -327,6 +328,19 @@ void draw_idle_work(std::uint64_t seed, server::SegmentStoreOptions& segments) {
   if (idle.chance(2, 3)) segments.before_packing = [] { return Result<void>(); };
 }
 
+// Backups and moves, and how long the cluster may take to calm down.
+void draw_operator(std::uint64_t seed, RunPlan& plan) {
+  plan.calm_max = longest_calm(plan.node);
+  plan.backups = !plan.faults.beyond && Random(seed, "makes backups").chance(1, 4);
+  Random moves(seed, "makes moves");
+  if (!plan.faults.beyond && moves.chance(1, 3)) {
+    plan.moves = draw_between(moves, 50, 800) * kMillisecond;
+    plan.node.data_groups = std::max(plan.node.data_groups, 2U);
+  }
+  // A recovered group compares its sections with the catalogue before it takes appends.
+  if (plan.faults.quorum > 0) plan.calm_max += 15 * kSecond;
+}
+
 }  // namespace
 
 RunPlan draw_plan(std::uint64_t seed) {
@@ -397,8 +411,7 @@ RunPlan draw_plan(std::uint64_t seed) {
     plan.node.raft.heartbeat_ticks = static_cast<raft::Ticks>(1 + random.below(2));
   }
   draw_growth(seed, plan);
-  plan.calm_max = longest_calm(plan.node);
-  plan.backups = !plan.faults.beyond && Random(seed, "makes backups").chance(1, 4);
+  draw_operator(seed, plan);
   return plan;
 }
 

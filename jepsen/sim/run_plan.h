@@ -34,6 +34,8 @@ struct RunPlan {
 
   // Backups are made during the faults.
   bool backups = false;
+  // Mean time between two moves of shards; 0: there are none.
+  Moment moves = 0;
 
   // After the run, also plays the scenario of rollback.h in a world of its own.
   bool rolls_back = false;

@@ -1,5 +1,7 @@
 #include "jepsen/sim/sim_node.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <charconv>
 #include <cstddef>
@@ -18,7 +20,6 @@
 #include <variant>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/sim/shortages.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_network.h"
@@ -103,7 +104,7 @@ struct SimNode::Life {
   std::uint32_t lines = 0;
   std::unique_ptr<SimPorts> boot_ports;
   std::unique_ptr<server::GroupHost> host;
-  std::optional<server::ServiceContext> services;
+  std::unique_ptr<server::ServiceContext> services;
   std::unique_ptr<SimServer> server;
   bool stopping = false;
 };
@@ -215,6 +216,7 @@ void SimNode::boot() {
       pace_);
   life.boot_ports = std::make_unique<SimPorts>(*this, life.lines++);
   life.host = std::make_unique<server::GroupHost>(parts(life));
+  life.host->router().set_inner_client(inner_client_);
   const auto opened = life.host->open();
   if (disk_->crashed()) return;  // settle() sees it
   if (!opened) {
@@ -242,12 +244,13 @@ void SimNode::boot() {
     watcher_.on_refused(*this, fmt::format("{} groups are halted", opened->halted));
   }
   if (opened->mending > 0) watcher_.on_mending(*this, opened->mending);
-  life.services.emplace(
+  const auto address_of = [&hosts = world_.hosts](NodeId node) {
+    return hosts.contains(node) ? std::optional(node_address(hosts.at(node))) : std::nullopt;
+  };
+  life.services = std::make_unique<server::ServiceContext>(
       server::ServiceContext{.router = life.host->router(),
-                             .facts = {},
-                             .address_of = [this](NodeId node) -> std::optional<std::string> {
-                               return node_address(world_.hosts.at(node));
-                             },
+                             .facts = {.node_id = self_.node.value()},
+                             .address_of = address_of,
                              .access = {.reachable = true, .insecure = true}});
   // A node whose catalogue has to be repaired talks to the others before it serves anybody.
   if (opened->mending > 0) network_.join(number_, *this);
@@ -258,7 +261,6 @@ const server::ServiceContext& SimNode::services() const { return *life_->service
 
 void SimNode::serve() {
   Life& life = *life_;
-  CHECK(life.services.has_value());
   life.server =
       std::make_unique<SimServer>(*this, network_, *life.services,
                                   SimServerOptions{.identity = life.host->identity(),

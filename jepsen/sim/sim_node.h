@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "jepsen/sim/sim_disk.h"
@@ -27,6 +28,7 @@
 #include "server/group/meta_group.h"
 #include "server/repair/log_scrubber.h"
 #include "server/replica/clocks.h"
+#include "server/router.h"
 #include "server/service/dispatch.h"
 #include "server/shard/producer_table.h"
 #include "server/snapshot/snapshot_sender.h"
@@ -147,6 +149,8 @@ class SimNode final : public StreamUser {
   // For work on the data directory while the node is down.
   [[nodiscard]] storage::StateStore& store() { return *store_; }
 
+  // Lets its later lives ask other nodes.
+  void set_inner_client(server::Router::InnerClient client) { inner_client_ = std::move(client); }
   // The cluster has taken it in.
   void join(const server::JoinOutcome& joined);
   // Actions on the node. start() is for a node that is down, power_cut() and wipe() for any node,
@@ -230,6 +234,7 @@ class SimNode final : public StreamUser {
   bool paused_ = false;
   std::deque<EventQueue::Action> deferred_;
   std::uint64_t life_number_ = 0;
+  server::Router::InnerClient inner_client_;
   std::unique_ptr<Life> life_;
   std::optional<std::string> death_;
   bool stopped_ = false;

@@ -1,15 +1,17 @@
 #include "jepsen/sim/state_checks.h"
 
+#include <fmt/format.h>
+
 #include <cstdint>
 #include <iterator>
 #include <map>
 #include <optional>
 #include <string_view>
 
-#include <fmt/format.h>
 #include "jepsen/sim/sim_node.h"
 #include "jepsen/sim/world.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/group/data_group.h"
@@ -60,6 +62,9 @@ std::uint64_t digest_shards(const server::ShardState& state) {
     digest.add(shard.last_append);
     digest.add(shard.retention_ms);
     digest.add(shard.retention_bytes);
+    digest.add(shard.first.value());
+    digest.add(shard.after);
+    digest.add(shard.successor ? shard.successor->after : 0);
     digest.add(std::uint64_t{shard.producers.size()});
     digest.add(shard.producers.evicted().value_or(ProducerId(-1)).value());
   }
@@ -100,6 +105,10 @@ std::uint64_t digest_catalogue(const server::Router& router) {
     digest.add(stream->retention_ms);
     digest.add(stream->retention_bytes);
     digest.add(stream->created);
+    for (const auto& [shard, moved] : stream->moved) {
+      for (const net::Section& section : moved.sections) digest.add(section.after);
+      digest.add(moved.plan ? moved.plan->since : 0);
+    }
   }
   for (const auto& [name, user] : *router.users()) {
     digest.add(std::string_view(name));

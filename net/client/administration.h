@@ -1,6 +1,6 @@
 #pragma once
 
-// What the client library (client.h) tells about nodes, users and consumer groups.
+// What the client library (client.h) tells about nodes, shards, users and consumer groups.
 
 #include <chrono>
 #include <cstdint>
@@ -86,6 +86,57 @@ struct ReplicaMove {
   GroupId group;
   NodeId from;
   NodeId to;
+};
+
+struct ShardLoad {
+  std::string stream;
+  ShardNumber shard;
+  // The group that takes its appends, and the node that leads that one, if any does.
+  GroupId group;
+  std::optional<NodeId> leader{};
+  // Where its older records are, the oldest first.
+  std::vector<GroupId> older_groups{};
+  std::optional<GroupId> planned_group{};
+  // In each of the last ten seconds, on average.
+  std::uint64_t bytes = 0;
+  double records = 0, batches = 0;
+};
+
+struct ShardLoads {
+  // The busiest first.
+  std::vector<ShardLoad> shards;
+  // Other shards had appends, too, but fewer than the busiest ones of their groups.
+  bool more = false;
+  // One sentence for each node that has not answered. The appends that it took are missing.
+  std::vector<std::string> missing{};
+};
+
+struct ShardMoved {
+  // False: it was in that group already.
+  bool moved = false;
+  // A move to another group was planned, and is not any more.
+  bool withdrawn = false;
+  // The offset from which it continues in that group.
+  Offset first{};
+  std::chrono::microseconds paused{0};
+};
+
+// How the cluster spreads its load (docs/operating/balance.md).
+struct Balance {
+  struct Move {
+    std::string stream;
+    ShardNumber shard;
+    GroupId from, to;
+    std::string reason;
+    TimeUs time = 0;  // only if it is done
+  };
+  bool on = false;
+  // In sentences: what it does or waits for.
+  std::vector<std::string> remarks;
+  // The last moves, the oldest first, and those that it would make at the present load.
+  std::vector<Move> done, next;
+  // It makes them now: it is on, and waits for nothing.
+  bool acts = false;
 };
 
 // Allows `right` (read, write, manage or group) on the streams, for `group` on the consumer groups,

@@ -33,6 +33,9 @@ class AskingClient : public Client {
   Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) override;
   Result<void> undrain_node(NodeId node) override;
   Result<std::uint32_t> add_groups(std::uint32_t count) override;
+  Result<ShardLoads> shard_loads(std::string_view stream) override;
+  Result<ShardMoved> move_shard(std::string_view stream, ShardNumber shard, GroupId group) override;
+  Result<Balance> balance(std::optional<bool> on) override;
   Result<std::vector<User>> list_users() override;
   Result<NewKey> add_user(const User& user) override;
   Result<void> set_user(const User& user) override;

@@ -29,6 +29,10 @@ bool changes_something(const wire::Request& request) {
       return true;
     case wire::Request::kConsumers:
       return request.consumers().has_set_offsets() || request.consumers().has_forget();
+    case wire::Request::kShards:
+      return request.shards().has_move() || request.shards().balance().has_on();
+    case wire::Request::kSection:
+      return request.section().has_command();
     // A producer id or a node number that nobody uses changes nothing.
     case wire::Request::kInitProducer:
     case wire::Request::kJoin:
@@ -53,6 +57,8 @@ bool changes_something(const wire::Request& request) {
 }  // namespace
 
 std::optional<GroupId> group_of(const wire::Request& request) {
+  if (request.has_group()) return GroupId(request.group());
+  if (request.shards().has_move() || request.shards().has_balance()) return kMetaGroup;
   if (request.has_read_group()) return GroupId(request.read_group().group());
   const bool for_meta =
       request.has_create_stream() || request.has_change_stream() || request.has_delete_stream() ||
@@ -69,11 +75,21 @@ std::optional<Error> failure_of(const wire::Response& response) {
       return Error(Errc::kInternal, "error " + std::to_string(code) +
                                         " of a newer server: " + response.failure().message());
     }
+    if (response.failure().has_group()) {
+      return Error(Errc::kNotLeader, response.failure().message());
+    }
     return Error(static_cast<Errc>(code), response.failure().message());
   }
   if (response.body_case() == wire::Response::BODY_NOT_SET) {
     return Error(Errc::kProtocol, "the server answered with neither a body nor a failure");
   }
+  return std::nullopt;
+}
+
+std::optional<std::string> leader_named(const wire::Response& response) {
+  const wire::Failure& failure = response.failure();
+  if (!failure.group_leader().empty()) return failure.group_leader();
+  if (!failure.leader().empty()) return failure.leader();
   return std::nullopt;
 }
 

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"
@@ -41,6 +42,8 @@ struct Call {
   Payload payload;
   // Send to the leader of this shard's group, if it is known. Empty: to any node.
   std::optional<ShardKey> shard;
+  // Send to this host:port, and to no other node. Only with Retry::kNever.
+  std::string address;
   Moment deadline = kMomentMax;
   Retry retry = Retry::kIdempotent;
   CallHandler done;
@@ -51,6 +54,9 @@ struct Call {
 
 // Returns the error of a response, or nothing if it has a body.
 [[nodiscard]] std::optional<Error> failure_of(const wire::Response& response);
+
+// Returns host:port of the leader, if a failure names it.
+[[nodiscard]] std::optional<std::string> leader_named(const wire::Response& response);
 
 // How long the server wants the client to wait before it repeats the request; 0: it does not say.
 [[nodiscard]] Moment wanted_pause(const wire::Response& response);

@@ -370,8 +370,17 @@ class Client {
   virtual Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) = 0;
   // Lets a node have replicas again.
   virtual Result<void> undrain_node(NodeId node) = 0;
-  // Adds data groups for streams that are created later. Returns their number in the cluster.
+  // Adds data groups. Returns their number in the cluster.
   virtual Result<std::uint32_t> add_groups(std::uint32_t count) = 0;
+  // Returns all shards of a stream. Without a name: those that had appends, of all streams that
+  // this user has a right to.
+  virtual Result<ShardLoads> shard_loads(std::string_view stream) = 0;
+  // Returns when the shard continues in `group`. kUnknownOutcome if the move is still planned at
+  // the deadline; naming the present group of the shard withdraws it.
+  virtual Result<ShardMoved> move_shard(std::string_view stream, ShardNumber shard,
+                                        GroupId group) = 0;
+  // With `on`, switches it on or off first.
+  virtual Result<Balance> balance(std::optional<bool> on) = 0;
   // The users of the cluster, ordered by the bytes of their names.
   virtual Result<std::vector<User>> list_users() = 0;
   // kAlreadyExists if there is a user of that name.

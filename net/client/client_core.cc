@@ -28,14 +28,6 @@ namespace {
 constexpr std::uint64_t kStartToken = 0;
 constexpr Moment kRefreshTimeout = 5 * kSecond;
 
-// Returns the address of the leader, if the response names it.
-std::optional<std::string> leader_hint(const CallResult& result) {
-  if (result.response.failure().leader().empty()) {
-    return std::nullopt;
-  }
-  return result.response.failure().leader();
-}
-
 bool suggests_stale_routing(const Call& call, const CallResult& result) {
   if (!result.error) return false;
   const Errc code = result.error->code();
@@ -202,6 +194,7 @@ std::optional<ClientCore::ConnectionId> ClientCore::any_connection() {
 }
 
 std::optional<ClientCore::ConnectionId> ClientCore::connection_for(const Call& call) {
+  if (!call.address.empty()) return connection_to(call.address);
   if (options_.only_endpoints) return any_connection();
   std::optional<std::string_view> leader;
   if (call.shard) {
@@ -344,9 +337,11 @@ void ClientCore::learn(const Pending& pending, const CallResult& result, Moment 
     return;
   }
   if (!suggests_stale_routing(pending.call, result)) return;
-  const bool corrected = pending.call.shard
-                             ? routing_.correct_leader(*pending.call.shard, leader_hint(result))
-                             : routing_.correct_leader(*group, leader_hint(result));
+  if (pending.call.shard) routing_.correct_group(*pending.call.shard, result.response.failure());
+  const bool corrected =
+      pending.call.shard
+          ? routing_.correct_leader(*pending.call.shard, leader_named(result.response))
+          : routing_.correct_leader(*group, leader_named(result.response));
   if (!corrected) {
     // Another node may know the leader.
     leave_endpoint();

@@ -23,7 +23,7 @@ Result<void> RoutingCache::admit_cluster(const std::string& id) {
                 "belongs to another cluster than the one that this client has used; start the "
                 "client again to use it");
   }
-  // Shards stay in their groups. Epochs of two restores of one cluster cannot be compared.
+  // Most shards stay in their groups. Epochs of two restores of one cluster cannot be compared.
   cluster_ = id;
   epoch_ = {};
   leaders_.clear();
@@ -88,6 +88,11 @@ std::optional<std::string_view> RoutingCache::leader_of(GroupId group) const {
   if (group == kMetaGroup) return meta_leader_;
   const auto leader = leaders_.find(group);
   return leader == leaders_.end() ? std::nullopt : std::optional<std::string_view>(leader->second);
+}
+
+void RoutingCache::correct_group(ShardKey shard, const wire::Failure& failure) {
+  const auto known = groups_.find(shard);
+  if (known != groups_.end() && failure.has_group()) known->second = GroupId(failure.group());
 }
 
 bool RoutingCache::correct_leader(ShardKey shard, std::optional<std::string> hint) {

@@ -41,6 +41,9 @@ class RoutingCache {
   // The same for a group. Group 0 creates and deletes streams.
   [[nodiscard]] std::optional<std::string_view> leader_of(GroupId group) const;
 
+  // Called with the refusal of a request for the shard, which may name its group.
+  void correct_group(ShardKey shard, const wire::Failure& failure);
+
   // Called when a node replied that it is not the leader of the shard's group. `hint` is the leader
   // that it named. False if the leader is unknown after this, because there is no hint or the
   // shard's group is not known. Then calls go to any node.

@@ -30,6 +30,8 @@ namespace {
 constexpr Moment kReadTimeout = 10 * kSecond;
 // A clock that is behind is asked again at this pace.
 constexpr Moment kSkewPause = 200 * kMillisecond;
+// A shard that moves is no trouble, unless it takes more attempts than this.
+constexpr int kQuietRedirectsMax = 6;
 // An empty answer that came sooner than this did not wait, though asked to.
 constexpr Moment kHastyAnswer = 50 * kMillisecond;
 constexpr Moment kHastyPause = 10 * kMillisecond;
@@ -192,7 +194,9 @@ TailShard::Effect TailShard::on_trouble(const Error& error, const wire::Response
     return Effect::kNone;
   }
   if (error.may_retry() || error.code() == Errc::kNotFound) {
-    stalled_ = error;
+    const bool moves = static_cast<Errc>(response.failure().code()) == Errc::kNotFound &&
+                       response.failure().has_group();
+    if (!moves || ++redirects_ > kQuietRedirectsMax) stalled_ = error;
     retry = now + std::max(backoff_.next(), wanted_pause(response));
     return error.code() == Errc::kNotFound ? Effect::kStreamMayBeGone : Effect::kNone;
   }
@@ -220,6 +224,7 @@ void TailShard::meet_gap(Offset to, const Error& error) {
 
 TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result) {
   stalled_.reset();
+  redirects_ = 0;
   backoff_.reset();
   // The other read was faster: what this one brings is known already.
   if (read.from != fetch_ || finished_ || gap_) {

@@ -186,6 +186,8 @@ class TailShard {
   std::optional<Moment> close_at_;
   Moment wakeup_ = kMomentMax;
   std::optional<Error> stalled_;
+  // Replies in a row that have said that the shard has moved.
+  int redirects_ = 0;
   std::optional<Error> error_;
 };
 

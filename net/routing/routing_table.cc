@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/routing/sections.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -30,6 +31,29 @@ Part copy_of(const std::shared_ptr<const Part>& part) {
 }
 
 }  // namespace
+
+std::vector<Section> StreamRoute::sections(ShardNumber shard) const {
+  const auto found = moved.find(shard);
+  return found == moved.end() ? std::vector{newest(shard)} : found->second.sections;
+}
+
+Section StreamRoute::newest(ShardNumber shard) const {
+  const auto found = moved.find(shard);
+  return found == moved.end() ? Section{.group = shards[shard.value()]}
+                              : found->second.sections.back();
+}
+
+Section StreamRoute::oldest(ShardNumber shard) const {
+  const auto found = moved.find(shard);
+  return found == moved.end() ? newest(shard) : found->second.sections.front();
+}
+
+const PlannedMove* StreamRoute::plan(ShardNumber shard) const {
+  const auto found = moved.find(shard);
+  if (found == moved.end()) return nullptr;
+  const std::optional<PlannedMove>& planned = found->second.plan;
+  return planned ? &*planned : nullptr;
+}
 
 RoutingTable::RoutingTable(Epoch epoch, std::vector<GroupId> groups,
                            const std::map<StreamId, StreamRoute>& streams)
@@ -145,9 +169,14 @@ const StreamRoute* RoutingTable::find(StreamId id) const {
   return found == part->end() ? nullptr : found->second.get();
 }
 
+const StreamRoute* RoutingTable::find(ShardKey shard) const {
+  const StreamRoute* const stream = find(shard.stream);
+  return stream != nullptr && shard.shard.value() < stream->shards.size() ? stream : nullptr;
+}
+
 std::optional<GroupId> RoutingTable::group_of(ShardKey shard) const {
-  const StreamRoute* stream = find(shard.stream);
-  if (stream == nullptr || shard.shard.value() >= stream->shards.size()) return std::nullopt;
+  const StreamRoute* const stream = find(shard);
+  if (stream == nullptr) return std::nullopt;
   return stream->shards[shard.shard.value()];
 }
 

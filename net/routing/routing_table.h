@@ -23,6 +23,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/routing/sections.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -30,19 +31,28 @@ namespace lignum::net {
 struct StreamRoute {
   StreamId id;
   std::string name;
-  // Indexed by shard number.
+  // The group that takes the appends, by shard number.
   std::vector<GroupId> shards;
   std::int64_t retention_ms = -1;     // -1: for ever
   std::int64_t retention_bytes = -1;  // -1: unlimited
   TimeUs created = 0;
+  std::map<ShardNumber, MovedShard> moved{};
+
+  // `shard` must exist. One that has never moved has section 0 alone.
+  [[nodiscard]] std::vector<Section> sections(ShardNumber shard) const;
+  [[nodiscard]] Section newest(ShardNumber shard) const;
+  [[nodiscard]] Section oldest(ShardNumber shard) const;
+  // Null if none is planned. Valid as long as this object.
+  [[nodiscard]] const PlannedMove* plan(ShardNumber shard) const;
   friend bool operator==(const StreamRoute&, const StreamRoute&) = default;
 };
 
 // The version of the commands in the logs: it rises when older replicas would not understand one. A
 // node tells its version when it joins and when it says hello; 0: it did not. Raise it together
 // with storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users; 3: consumer
-// groups.
-inline constexpr std::uint32_t kCommandVersion = 3;
+// groups; 4: moves of shards.
+inline constexpr std::uint32_t kCommandVersion = 4;
+inline constexpr std::uint32_t kMovesCommandVersion = 4;
 
 struct NodeRoute {
   ReplicaId replica;
@@ -94,6 +104,9 @@ class RoutingTable {
   }
   // True if the stream may have been created after this table, so that it may exist.
   [[nodiscard]] bool too_old_for(StreamId id) const { return id >= next_stream_; }
+  [[nodiscard]] bool is_deleted(StreamId id) const {
+    return !too_old_for(id) && find(id) == nullptr;
+  }
 
   [[nodiscard]] Epoch epoch() const { return epoch_; }
   // Members of the cluster in ascending order; empty before the cluster is initialised.
@@ -114,6 +127,8 @@ class RoutingTable {
   // Returns null if there is no such stream. Valid as long as the table.
   [[nodiscard]] const StreamRoute* find(std::string_view name) const;
   [[nodiscard]] const StreamRoute* find(StreamId id) const;
+  // Also null if the stream has no such shard.
+  [[nodiscard]] const StreamRoute* find(ShardKey shard) const;
   [[nodiscard]] std::optional<GroupId> group_of(ShardKey shard) const;
 
  private:

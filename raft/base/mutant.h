@@ -122,6 +122,15 @@ enum class Mutant : std::uint8_t {
   kRestoreWritesBootstrap,
   kRestoreUnmarksEarly,
   kRestoreSkipsCutBatch,
+  kSealedShardAdmits,
+  kProducersStayBehind,
+  kSentTooEarly,
+  kSectionTakenTwice,
+  kTakenAtOwnTime,
+  kSealedShardClosesTime,
+  kUnlistedSectionDropped,
+  kEmptySectionDropped,
+  kNewestTrimsFirst,
 };
 
 #ifdef LIGNUM_MUTANTS

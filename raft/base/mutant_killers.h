@@ -87,6 +87,9 @@ inline constexpr std::string_view kTailStands = "a tail stands still";
 inline constexpr std::string_view kTimeMoved = "a reader has moved the time of a group";
 // Of a user whose rights change (jepsen/sim/tenant.cc).
 inline constexpr std::string_view kForbidden = "and node # knew that it had no right to it";
+// Of shards that move (jepsen/sim/moves.cc).
+inline constexpr std::string_view kSection = "section # of shard";
+inline constexpr std::string_view kSectionsDiffer = "and the catalogue do not agree on section";
 // Of backups (jepsen/sim/backups.cc).
 inline constexpr std::string_view kBackupLacks = "a backup lacks records";
 inline constexpr std::string_view kBackupUnusable = "a backup cannot be restored";

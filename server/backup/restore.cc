@@ -7,8 +7,10 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -18,6 +20,7 @@
 #include "net/backup/backup_folder.h"
 #include "net/proto/backup.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
@@ -233,6 +236,7 @@ class Restore {
       if (group.has_state()) groups_.emplace(group.group(), &group);
     }
     TRY(read_catalogue());
+    TRY(find_sections());
     // Until here nothing was changed.
     TRY(begin(root_));
     TRY_ASSIGN(votes, storage::HardStateFile::create(root_));
@@ -286,8 +290,8 @@ class Restore {
     TRY(meta->finish(backup_.moment_us(), catalogue_));
     for (const GroupId group : catalogue_.data_groups()) {
       TRY_ASSIGN(writer, begin_group(group));
-      TRY_ASSIGN(ends, copy_batches(group, *writer));
-      TRY_ASSIGN(shards, make_shards(group, ends));
+      TRY(copy_batches(group, *writer));
+      TRY_ASSIGN(shards, make_shards(group));
       TRY(add_consumers(group, *shards));
       TRY(writer->finish(backup_.moment_us(), *shards));
     }
@@ -295,17 +299,92 @@ class Restore {
     return images->sync();
   }
 
-  using ShardEnds = std::map<ShardKey, schema::ShardEnd>;
+  // A section as the backup has it, and as it is restored.
+  struct Part {
+    GroupId group;
+    schema::ShardEnd end{};
+    net::Section section{};
+    std::optional<net::Section> successor{};
+  };
+  // By the number of the section.
+  using Parts = std::map<std::uint32_t, Part>;
 
-  // Returns where each shard of the backup ends. A group that began after the moment has none.
-  Result<ShardEnds> copy_batches(GroupId group, GroupWriter& writer) {
+  // The catalogue of a backup may be ahead of its records, or behind them. So the sections of each
+  // shard are those that the groups have.
+  Result<void> find_sections() {
+    const auto table = catalogue_.table();
+    for (const GroupId group : catalogue_.data_groups()) {
+      const auto found = groups_.find(group.value());
+      if (found == groups_.end()) continue;
+      TRY_ASSIGN(state, folder_.state(*found->second));
+      for (const schema::ShardEnd& end : state.shards()) {
+        const ShardKey stored = net::key_of(end);
+        // Its stream was deleted while the backup was made.
+        if (table->find(net::shard_of(stored)) == nullptr) continue;
+        shards_[net::shard_of(stored)][net::section_of(stored)] = {.group = group, .end = end};
+      }
+    }
+    for (const net::StreamRoute* const stream : table->streams()) {
+      for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
+        const ShardKey key{.stream = stream->id, .shard = ShardNumber(number)};
+        Parts& parts = shards_[key];
+        if (parts.empty()) parts[0] = {.group = stream->shards[number]};
+        catalogue_.set_sections(key, join(parts));
+      }
+    }
+    return {};
+  }
+
+  // Makes `parts` a chain that begins with records, and returns it. The newest section takes
+  // appends again.
+  std::vector<net::Section> join(Parts& parts) const {
+    for (auto at = std::prev(parts.end()); at != parts.begin(); --at) {
+      // This one was trimmed. So the older ones were deleted before, after their state was read.
+      if (net::is_complete(backup_) && std::prev(at)->second.end.next() < at->second.end.start()) {
+        parts.erase(parts.begin(), at);
+        break;
+      }
+    }
+    while (parts.size() > 1 &&
+           parts.begin()->second.end.start() == parts.begin()->second.end.next()) {
+      parts.erase(parts.begin());
+    }
+    std::vector<net::Section> sections;
+    Part* before = nullptr;
+    for (std::uint32_t number = parts.begin()->first; number <= parts.rbegin()->first; ++number) {
+      // The backup does not have a section that began late and took no record.
+      if (!parts.contains(number)) {
+        Part& empty = parts[number] = *before;
+        empty.end.set_start(empty.end.next());
+      }
+      Part& part = parts.at(number);
+      part.section = {.number = number,
+                      .group = part.group,
+                      .first = Offset(number == 0 ? 0 : part.end.start()),
+                      .after = before == nullptr ? 0 : before->end.last_append_us(),
+                      .listed = number == 0 ? 0 : backup_.moment_us()};
+      if (before != nullptr) before->successor = part.section;
+      sections.push_back(part.section);
+      before = &part;
+    }
+    return sections;
+  }
+
+  // Null if the section is not restored.
+  [[nodiscard]] const Part* part_of(ShardKey stored, GroupId group) const {
+    const auto shard = shards_.find(net::shard_of(stored));
+    if (shard == shards_.end()) return nullptr;
+    const auto part = shard->second.find(net::section_of(stored));
+    return part == shard->second.end() || part->second.group != group ? nullptr : &part->second;
+  }
+
+  // A group that began after the moment has none.
+  Result<void> copy_batches(GroupId group, GroupWriter& writer) {
     const auto found = groups_.find(group.value());
-    if (found == groups_.end()) return ShardEnds();
+    if (found == groups_.end()) return {};
     TRY_ASSIGN(state, folder_.state(*found->second));
     TRY_ASSIGN(list, folder_.list(*found->second));
     TRY(net::check_cover(list, state));
-    ShardEnds ends;
-    for (const schema::ShardEnd& shard : state.shards()) ends.emplace(net::key_of(shard), shard);
     net::ShardChains chains;
     for (const schema::BundleRecord& bundle : list.bundles()) {
       if (!bundle.has_object()) continue;
@@ -314,42 +393,40 @@ class Restore {
       for (Entry& batch : batches) {
         const EntryHeader& header = batch.header;
         bytes_read_ += batch.payload.size();
-        const auto end = ends.find(header.shard);
+        const Part* const part = part_of(header.shard, group);
         const std::uint32_t count = mutant(Mutant::kRestoreSkipsCutBatch) ? 1 : header.record_count;
         // They were deleted before the backup, or their stream while it was made.
-        if (end == ends.end() || header.base_offset.value() + count <= end->second.start() ||
-            catalogue_.table()->group_of(header.shard) != group) {
-          continue;
-        }
+        if (part == nullptr || header.base_offset.value() + count <= part->end.start()) continue;
         outcome_.records += header.base_offset.value() + header.record_count -
-                            std::max(header.base_offset.value(), end->second.start());
+                            std::max(header.base_offset.value(), part->end.start());
         outcome_.bytes += batch.payload.size();
         TRY(writer.add(std::move(batch)));
       }
       TRY(options_.progress(bytes_read_));
     }
-    TRY(chains.check(state));
-    return ends;
+    return chains.check(state);
   }
 
-  Result<std::unique_ptr<ShardState>> make_shards(GroupId group, const ShardEnds& ends) {
+  Result<std::unique_ptr<ShardState>> make_shards(GroupId group) {
     auto shards = std::make_unique<ShardState>();
-    for (const net::StreamRoute* const stream : catalogue_.table()->streams()) {
-      for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
-        if (stream->shards[number] != group) continue;
-        const ShardKey key{.stream = stream->id, .shard = ShardNumber(number)};
+    const auto table = catalogue_.table();
+    for (const auto& [key, parts] : shards_) {
+      for (const auto& [number, part] : parts) {
+        if (part.group != group) continue;
         Shard shard;
-        shard.retention_ms = stream->retention_ms;
-        shard.retention_bytes = stream->retention_bytes;
-        if (const auto end = ends.find(key); end != ends.end()) {
-          shard.start = Offset(end->second.start());
-          shard.next = Offset(end->second.next());
-          shard.chain = {.low = end->second.chain_low(), .high = end->second.chain_high()};
-          shard.last_append = end->second.last_append_us();
-        }
+        shard.retention_ms = table->find(key)->retention_ms;
+        shard.retention_bytes = table->find(key)->retention_bytes;
+        shard.start = Offset(part.end.start());
+        shard.next = Offset(part.end.next());
+        shard.chain = {.low = part.end.chain_low(), .high = part.end.chain_high()};
+        shard.last_append = part.end.last_append_us();
+        shard.first = part.section.first;
+        shard.after = part.section.after;
+        shard.successor = part.successor;
         // Producers that live on are ahead of the backup: all of them count as forgotten.
         shard.producers.restore_evicted(ProducerId(catalogue_.next_producer().value() - 1));
-        TRY(shards->restore(shard_key_text(key), encode_shard_record(shard)));
+        TRY(shards->restore(shard_key_text(net::stored_key(key, number)),
+                            encode_shard_record(shard)));
       }
     }
     return shards;
@@ -374,6 +451,7 @@ class Restore {
   // By number; those that the backup has.
   std::map<std::uint32_t, const schema::GroupBackup*> groups_;
   MetaState catalogue_;
+  std::map<ShardKey, Parts> shards_;
   RestoreOutcome outcome_;
   std::uint64_t bytes_read_ = 0;
 };

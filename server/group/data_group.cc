@@ -1,5 +1,7 @@
 #include "server/group/data_group.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -13,7 +15,6 @@
 #include <variant>
 #include <vector>
 
-#include <fmt/format.h>
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -30,6 +31,7 @@
 #include "server/group/stream_sizes.h"
 #include "server/replica/replica.h"
 #include "server/replica/upkeep.h"
+#include "server/router.h"
 #include "server/shard/admission.h"
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_state.h"
@@ -60,7 +62,8 @@ AdmissionRequest admission_request(const AppendRequest& request) {
           .record_count = request.summary.record_count,
           .producer = request.summary.producer,
           .expected_offset = request.expected_offset,
-          .comeback = request.comeback};
+          .comeback = request.comeback,
+          .kept_from = request.kept_from};
 }
 
 AppendOutcome duplicate_of(const ProducedBatch& original) {
@@ -74,10 +77,10 @@ AppendOutcome duplicate_of(const ProducedBatch& original) {
 
 DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
                      std::unique_ptr<ShardState> state, Ports& ports, StreamSizes& sizes,
-                     AppendCounters& appended, DataGroupHooks hooks)
+                     Router& router, DataGroupHooks hooks)
     : Group(std::move(parts), applied, std::move(state), ports, hooks.damaged),
       sizes_(sizes),
-      appended_(appended),
+      appended_(router.appended()),
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
       admission_(*state_),
@@ -87,13 +90,22 @@ DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
                 if (shard == nullptr) return std::nullopt;
                 return bounds_of(*shard);
               }),
+      mover_({.replica = replica_,
+              .ports = ports,
+              .state = *state_,
+              .admission = admission_,
+              .router = router,
+              .propose = std::bind_front(&DataGroup::propose_command, this),
+              .when_current = hooks_.catalogue.when_current,
+              .reconcile = hooks_.leads}),
+      load_(ports.now().monotonic_us),
       retention_news_(replica_.group(), ports, hooks_.name_of),
       retainer_(
           replica_, *state_, sizes,
           [this](Payload command) {
             return propose_command(std::move(command), EntryUse::kGivesSpaceBack).has_value();
           },
-          retention_news_),
+          [this](ShardKey key) { return mover_.is_oldest(key); }, retention_news_),
       coordinator_(
           replica_, ports, *state_,
           {.propose = [this](Payload command,
@@ -132,6 +144,7 @@ void DataGroup::on_admitting() {
 
 void DataGroup::on_leadership_lost() {
   admission_.end();
+  mover_.end();
   coordinator_.end();
   refuse_queue({.error = Error(Errc::kNotLeader, "leadership of the group ended"),
                 .leader = replica_.other_leader()});
@@ -139,6 +152,11 @@ void DataGroup::on_leadership_lost() {
 
 void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  if (mover_.holds_appends()) {
+    return reply(refuse(Errc::kUnavailable,
+                        "the group was recovered, and takes appends once group "
+                        "0 has answered for 10 s; retry"));
+  }
   if (!queue_.empty() || buggify(Buggify::kServerAppendQueued)) {
     return enqueue(std::move(request), std::move(reply));
   }
@@ -311,8 +329,11 @@ void DataGroup::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
 }
 
 OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& request) const {
-  OffsetsOutcome outcome{
-      .bounds = bounds_of(shard), .offset = std::nullopt, .closed_time = replica_.closed_time()};
+  OffsetsOutcome outcome{.bounds = bounds_of(shard), .offset = std::nullopt};
+  outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
+  if (request.with_bytes) {
+    outcome.bytes = replica_.log().shard_bytes_below(request.shard, shard.next).value_or(0);
+  }
   if (request.at) {
     const auto found = replica_.log().find_time(request.shard, *request.at);
     // What is not applied is not there yet, and what was trimmed not any more.
@@ -363,6 +384,11 @@ void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotoni
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const Shard* shard = state_->find(key);
   if (shard == nullptr) return reply(refuse(not_open(key)));
+  if (shard->successor) {
+    if (before > shard->successor->first)
+      return reply(refuse(Errc::kUnavailable, "the shard has moved; retry"));
+    before = std::min(before, shard->next);
+  }
   // A slip: clamped, it would delete everything.
   if (before > shard->next) {
     return reply(std::unexpected(
@@ -383,7 +409,8 @@ void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotoni
   CHECK(waits.has_value());
 }
 
-Result<LogId> DataGroup::propose_command(Payload command, EntryUse use) {
+Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, TimeUs stamp_least) {
+  if (!replica_.admitting()) return std::unexpected(replica_.refusal());
   TRY(hooks_.understood(version_of_shard_command(command.bytes())));
   if (!replica_.can_wait()) return fail(Errc::kOverloaded, "too many requests wait; retry");
   switch (replica_.room(command.size(), use)) {
@@ -396,7 +423,7 @@ Result<LogId> DataGroup::propose_command(Payload command, EntryUse use) {
     case storage::Room::kFailed:
       return std::unexpected(replica_.room_error());
   }
-  return propose_entry(std::move(command));
+  return propose_entry(std::move(command), stamp_least);
 }
 
 void DataGroup::answer_after(const Result<std::optional<LogId>>& last,
@@ -417,11 +444,13 @@ void DataGroup::on_applied(const Entry& entry) {
   if (entry.header.kind == EntryKind::kBatch && replica_.admitting()) {
     appended_.records += entry.header.record_count;
     appended_.bytes += entry.payload.size();
+    load_.add(entry);
   }
   if (entry.header.kind == EntryKind::kCommand) {
     if (const auto shard = shard_of_command(entry.payload.bytes())) {
       forget_below_start(*shard);
       reader_.on_bounds_changed(*shard);
+      mover_.on_applied(*shard);
     }
   }
   reader_.on_applied(entry);
@@ -434,6 +463,8 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   std::int64_t next = retainer_.on_timer(now);
   spread_.on_tick(now);
   idle_work_.on_tick(now);
+  load_.on_tick(now.monotonic_us);
+  mover_.on_tick(now);
   if (const auto keeper_wants = members_.on_timer(now)) next = std::min(next, *keeper_wants);
   if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
   if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);

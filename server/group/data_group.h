@@ -5,12 +5,14 @@
 #include <deque>
 #include <expected>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "net/routing/routing_table.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -19,13 +21,16 @@
 #include "server/consumers/coordinator.h"
 #include "server/group/group.h"
 #include "server/group/idle_work.h"
+#include "server/group/load_meter.h"
 #include "server/group/member_keeper.h"
 #include "server/group/open_work.h"
 #include "server/group/requests.h"
 #include "server/group/retainer.h"
+#include "server/group/shard_mover.h"
 #include "server/group/shard_reader.h"
 #include "server/group/stream_sizes.h"
 #include "server/replica/replica.h"
+#include "server/router.h"
 #include "server/shard/admission.h"
 #include "server/shard/shard_state.h"
 
@@ -61,6 +66,8 @@ struct DataGroupHooks {
 // A refusal that depends on entries in flight is sent only after they are applied (rule A3). While
 // a segment is being prepared, appends wait in order, up to a limit. If the disk is full, appends
 // are refused with kNoSpace, and everything else continues.
+//
+// Every ShardKey here is the stored key of a section (net/routing/sections.h).
 class DataGroup final : public Group {
  public:
   // Limit for appends that wait for a segment. Further ones are refused with kOverloaded.
@@ -70,7 +77,7 @@ class DataGroup final : public Group {
 
   // `state` contains all entries up to `applied`.
   DataGroup(ReplicaParts parts, const AppliedMark& applied, std::unique_ptr<ShardState> state,
-            Ports& ports, StreamSizes& sizes, AppendCounters& appended, DataGroupHooks hooks);
+            Ports& ports, StreamSizes& sizes, Router& router, DataGroupHooks hooks);
 
   void start(Task settled) override;
   // The node deletes its replica: the sizes of its shards no longer count here.
@@ -88,11 +95,11 @@ class DataGroup final : public Group {
   void trim(ShardKey shard, Offset before, std::int64_t deadline_monotonic_us,
             Reply<TrimOutcome> reply);
 
-  // Makes the shards of this group match `wanted`: opens missing shards, updates the settings of
-  // open ones, and drops the others. Shards of streams with ids from `next_stream` on are kept,
-  // because they are newer than the list. Idempotent. Replies when all changes are applied, or at
-  // once if nothing has to change.
-  void reconcile(const std::vector<ShardSettings>& wanted, StreamId next_stream,
+  // Makes the shards of this group match the catalogue `table`, which lists `wanted` for it: opens
+  // missing shards, updates the settings of open ones, and drops those of deleted streams. Others
+  // are kept, because they are newer than the table. Idempotent. Replies when all changes are
+  // applied, or at once if nothing has to change.
+  void reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
                  std::int64_t deadline_monotonic_us, Reply<Done> reply);
   // Like reconcile(), but drops nothing.
   void open_shards(const std::vector<ShardSettings>& wanted, std::int64_t deadline_monotonic_us,
@@ -100,6 +107,15 @@ class DataGroup final : public Group {
 
   // Serves the consumer groups that the shards of this group keep.
   [[nodiscard]] Coordinator& coordinator() { return coordinator_; }
+
+  // Takes shards from other groups.
+  [[nodiscard]] ShardMover& mover() { return mover_; }
+  // What the shards have taken lately, while this replica led.
+  [[nodiscard]] std::map<ShardKey, AppendRate> load() const {
+    return load_.rates(ports_.now().monotonic_us);
+  }
+  // The members are not yet those that the catalogue wants.
+  [[nodiscard]] bool changes_members() const { return !members_.complete(); }
 
   [[nodiscard]] OpenWork open_work() const override;
   [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
@@ -135,14 +151,14 @@ class DataGroup final : public Group {
                              Reply<T> reply);
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
   // kUnsupported if a node does not understand the command, because its replica would halt.
-  [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use);
+  [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
+                                              TimeUs stamp_least = 0);
   // Replies after the entry `last` is applied, or at once if `last` is empty.
   void answer_after(const Result<std::optional<LogId>>& last, std::int64_t deadline_monotonic_us,
                     Reply<Done> reply);
   // Both return the last proposed entry, or nothing if there is nothing to change.
   Result<std::optional<LogId>> propose_opens(const std::vector<ShardSettings>& wanted);
-  Result<std::optional<LogId>> propose_drops(const std::vector<ShardSettings>& wanted,
-                                             StreamId next_stream);
+  Result<std::optional<LogId>> propose_drops(const net::RoutingTable& table);
   // Tells the log which entries of a shard are no longer needed.
   void forget_below_start(ShardKey shard);
   // The same for every shard in the log, including those dropped before the last start. Waits until
@@ -156,6 +172,8 @@ class DataGroup final : public Group {
   ShardState* const state_;
   Admission admission_;
   ShardReader reader_;
+  ShardMover mover_;
+  LoadMeter load_;
   RetentionNews retention_news_;
   Retainer retainer_;
   Coordinator coordinator_;

@@ -4,11 +4,14 @@
 #include <expected>
 #include <limits>
 #include <optional>
-#include <set>
 #include <utility>
 #include <vector>
 
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
 #include "server/group/requests.h"
@@ -31,7 +34,16 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
     }
     // New settings of an open shard may be what frees a full disk.
     const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kGivesSpaceBack;
-    TRY_ASSIGN(id, propose_command(encode_open_shard(settings), use));
+    Payload command = encode_open_shard(settings);
+    if (shard == nullptr && net::section_of(settings.key) > 0) {
+      // It was taken before it was listed, so a recovery from a lost quorum has lost it.
+      Shard before;
+      before.next = settings.start;
+      before.retention_ms = settings.retention_ms;
+      before.retention_bytes = settings.retention_bytes;
+      command = encode_take_shard(settings.key, before, settings.after);
+    }
+    TRY_ASSIGN(id, propose_command(std::move(command), use, settings.after + 1));
     last = id;
   }
   return last;
@@ -43,13 +55,13 @@ void DataGroup::open_shards(const std::vector<ShardSettings>& wanted,
   answer_after(propose_opens(wanted), deadline_monotonic_us, std::move(reply));
 }
 
-Result<std::optional<LogId>> DataGroup::propose_drops(const std::vector<ShardSettings>& wanted,
-                                                      StreamId next_stream) {
-  std::set<ShardKey> keep;
-  for (const ShardSettings& settings : wanted) keep.insert(settings.key);
+Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& table) {
   std::optional<LogId> last;
   for (const auto& [key, shard] : state_->shards()) {
-    if (keep.contains(key) || key.stream >= next_stream) continue;
+    const net::StreamRoute* const stream = table.find(net::shard_of(key));
+    const bool unlisted = mutant(Mutant::kUnlistedSectionDropped) && stream != nullptr &&
+                          net::section_of(key) > stream->newest(net::shard_of(key).shard).number;
+    if (!table.is_deleted(key.stream) && !unlisted) continue;
     TRY_ASSIGN(id, propose_command(encode_drop_shard(key), EntryUse::kGivesSpaceBack));
     admission_.dropping(key, id);
     last = id;
@@ -57,12 +69,13 @@ Result<std::optional<LogId>> DataGroup::propose_drops(const std::vector<ShardSet
   return last;
 }
 
-void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, StreamId next_stream,
+void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
                           std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   // What is dropped may make the room that is missing for what is to be opened.
-  const auto dropped = propose_drops(wanted, next_stream);
+  const auto dropped = propose_drops(table);
   const auto opened = propose_opens(wanted);
+  mover_.look_at_all();
   answer_after(dropped && (!opened || *opened) ? opened : dropped, deadline_monotonic_us,
                std::move(reply));
 }
@@ -76,6 +89,7 @@ bool DataGroup::disk_full() const {
 void DataGroup::on_restored() {
   forget_below_starts();
   reader_.on_restored();
+  mover_.on_restored();
 }
 
 void DataGroup::forget_sizes() {

@@ -41,13 +41,13 @@ Refusal Group::not_admitting() const {
   return {.error = replica_.refusal(), .leader = replica_.other_leader()};
 }
 
-Result<LogId> Group::propose_entry(Payload command) {
+Result<LogId> Group::propose_entry(Payload command, TimeUs stamp_least) {
   Entry entry;
   entry.header.kind = EntryKind::kCommand;
   entry.header.payload_bytes = static_cast<std::uint32_t>(command.size());
   entry.header.payload_crc = crc32c(command.bytes());
   entry.payload = std::move(command);
-  return replica_.propose(std::move(entry));
+  return replica_.propose_at_least(stamp_least, std::move(entry));
 }
 
 void Group::on_halted() {

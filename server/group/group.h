@@ -83,7 +83,7 @@ class Group : public ReplicaOwner {
   // The refusal for requests while the replica does not admit.
   [[nodiscard]] Refusal not_admitting() const;
   // The caller has checked that there is room. Fails like Replica::propose.
-  Result<LogId> propose_entry(Payload command);
+  Result<LogId> propose_entry(Payload command, TimeUs stamp_least = 0);
 
   Ports& ports_;
 

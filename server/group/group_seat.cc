@@ -1,5 +1,7 @@
 #include "server/group/group_seat.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <expected>
@@ -12,7 +14,6 @@
 #include <variant>
 #include <vector>
 
-#include <fmt/format.h>
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
@@ -99,7 +100,7 @@ std::unique_ptr<Group> GroupSeat::make_group(OpenedGroup& opened) {
   ReplicaParts parts = replica_parts(opened);
   if (id_ != kMetaGroup) {
     return std::make_unique<DataGroup>(std::move(parts), opened.applied, std::move(opened.shards),
-                                       *ports_, shared_.sizes, shared_.router.appended(), hooks());
+                                       *ports_, shared_.sizes, shared_.router, hooks());
   }
   const OpenDirectory& node = shared_.directory;
   std::vector<GroupId> data_groups;
@@ -170,7 +171,7 @@ DataGroupHooks GroupSeat::hooks() {
           .is_deleted =
               [&router](StreamId stream) {
                 const auto table = router.table();
-                return table && !table->too_old_for(stream) && table->find(stream) == nullptr;
+                return table && table->is_deleted(stream);
               }};
 }
 

@@ -1,5 +1,7 @@
 #include "server/group/meta_group.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -13,8 +15,8 @@
 #include <variant>
 #include <vector>
 
-#include <fmt/format.h>
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
@@ -44,13 +46,16 @@ namespace {
 using GroupShards = std::map<GroupId, std::vector<ShardSettings>>;
 
 void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
-  for (std::size_t number = 0; number < stream.shards.size(); ++number) {
-    shards[stream.shards[number]].push_back(
-        {.key = {.stream = stream.id, .shard = ShardNumber(static_cast<std::uint32_t>(number))},
-         .start = Offset(0),
-         .chain = {},
-         .retention_ms = stream.retention_ms,
-         .retention_bytes = stream.retention_bytes});
+  for (std::uint32_t number = 0; number < stream.shards.size(); ++number) {
+    const ShardKey shard{.stream = stream.id, .shard = ShardNumber(number)};
+    for (const net::Section& section : stream.sections(shard.shard)) {
+      shards[section.group].push_back({.key = net::stored_key(shard, section.number),
+                                       .start = section.first,
+                                       .chain = {},
+                                       .retention_ms = stream.retention_ms,
+                                       .retention_bytes = stream.retention_bytes,
+                                       .after = section.after});
+    }
   }
 }
 
@@ -333,12 +338,12 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
   });
   ask_groups(
       shards,
-      [deadline_monotonic_us, next_stream = state_->next_stream()](
-          DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> reply) {
+      [deadline_monotonic_us, table](DataGroup& group, const std::vector<ShardSettings>& wanted,
+                                     Reply<Done> reply) {
         if (led_elsewhere(group)) return reply(Done{});
         // One that hands its leadership over refuses too, and is asked again: it may keep it, and
         // then nobody begins to lead.
-        group.reconcile(wanted, next_stream, deadline_monotonic_us, std::move(reply));
+        group.reconcile(wanted, *table, deadline_monotonic_us, std::move(reply));
       },
       [this, epoch = table->epoch(),
        done = std::move(done)](const std::expected<Done, Refusal>& outcome) mutable {

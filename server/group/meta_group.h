@@ -27,6 +27,7 @@
 #include "server/group/size_keeper.h"
 #include "server/group/stream_sizes.h"
 #include "server/meta/meta_state.h"
+#include "server/meta/move_book.h"
 #include "server/replica/replica.h"
 #include "server/router.h"
 #include "server/shard/shard_state.h"
@@ -102,9 +103,9 @@ struct JoinOutcome {
 //
 // A stream is created in two steps: the command here, then its shards in their groups. Then the
 // reply is sent. A crash or a full disk may prevent the second step, so the data groups are
-// reconciled: each gets the full list of its shards, opens missing ones and drops others. This
-// happens at every start, and every kReconcileEveryUs while something is known to be missing. It is
-// idempotent. Halted groups are left alone.
+// reconciled: each gets the full list of its shards, opens missing ones and drops those of deleted
+// streams. This happens at every start, and every kReconcileEveryUs while something is known to be
+// missing. It is idempotent. Halted groups are left alone.
 //
 // With several nodes, each node reconciles the data groups that it leads, so group 0 need not know
 // their leaders. The node uses its own copy of the catalogue, after a read index has confirmed that
@@ -169,7 +170,7 @@ class MetaGroup final : public Group {
   // Moves the replicas of a node to other nodes. Replies with the moves. kInvalidArgument if no
   // other node can take them.
   void drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply);
-  // Adds data groups for streams created later. Replies with the new number of data groups.
+  // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
                   Reply<std::uint32_t> reply);
   // Handles the hello of a node. If it is a member and the catalogue differs, the leader updates
@@ -179,6 +180,11 @@ class MetaGroup final : public Group {
   // The errors are those of UserBook::apply().
   void change_users(Payload command, std::int64_t deadline_monotonic_us,
                     Reply<Router::UsersPtr> reply);
+  // Carries out a command of server/meta/move_book.h. The errors are those of MoveBook::apply().
+  void change_moves(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  [[nodiscard]] const MoveBook& moves() const { return state_->moves(); }
+  // Decides where replicas lie; the balancer tells it about the disks.
+  [[nodiscard]] Placer& placer() { return placer_; }
   // Records the hour in which a key was used, unless that is known. Other nodes tell the leader.
   void note_key_use(const std::string& user, std::uint32_t number);
   // Replies with an id that no producer ever had, not even in a history that was rolled back.

@@ -1,4 +1,4 @@
-// The commands of MetaGroup for nodes, producers and users; see meta_group.h.
+// The commands of MetaGroup for nodes, producers, users and moves; see meta_group.h.
 
 #include <fmt/format.h>
 
@@ -271,6 +271,22 @@ void MetaGroup::change_users(Payload command, std::int64_t deadline_monotonic_us
         const auto* error = std::get_if<Error>(&state_->last_outcome());
         if (error != nullptr) return reply(refuse(*error));
         reply(state_->users().table());
+      },
+      EntryUse::kGivesSpaceBack);
+}
+
+void MetaGroup::change_moves(Payload command, std::int64_t deadline_monotonic_us,
+                             Reply<Done> reply) {
+  // Shards can leave a full disk.
+  propose(
+      std::move(command), deadline_monotonic_us,
+      [this, known = state_->table()->epoch(),
+       reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
+        if (!outcome) return reply(std::move(outcome));
+        const auto* error = std::get_if<Error>(&state_->last_outcome());
+        if (error != nullptr) return reply(refuse(*error));
+        if (state_->table()->epoch() != known) reconcile_soon();
+        reply(Done{});
       },
       EntryUse::kGivesSpaceBack);
 }

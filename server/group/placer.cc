@@ -30,6 +30,9 @@ std::vector<GroupReplicas> Placer::places() const {
   for (const auto& [group, route] : map_.groups()) {
     places.push_back({.group = group, .nodes = {}});
     for (const ReplicaId& replica : route.replicas) places.back().nodes.push_back(replica.node);
+    if (disks_ && disks_->group_bytes.contains(group)) {
+      places.back().bytes = disks_->group_bytes.at(group);
+    }
   }
   return places;
 }
@@ -61,6 +64,9 @@ std::vector<PlacementNode> Placer::nodes(const std::vector<NodeId>& lost) const 
     if (node.address.empty() && replicas_on(id) == 0) continue;
     nodes.push_back(
         {.node = id, .zone = node.zone, .leaving = node.draining || contains(lost, id)});
+    if (!disks_ || !disks_->nodes.contains(id)) continue;
+    nodes.back().disk_bytes = disks_->nodes.at(id).disk_bytes;
+    nodes.back().other_bytes = disks_->nodes.at(id).other_bytes;
   }
   return nodes;
 }
@@ -90,7 +96,8 @@ std::vector<NodeId> Placer::lost_nodes(const Now& now) {
 }
 
 std::vector<GroupReplicas> Placer::next(const Now& now) {
-  return place_replicas(nodes(lost_nodes(now)), places());
+  return place_replicas(nodes(lost_nodes(now)), places(),
+                        {.disks = disks_ && disks_->relieves, .counts = disks_ || !expects_disks_});
 }
 
 std::vector<GroupReplicas> Placer::places_of_new(std::size_t count) const {
@@ -120,7 +127,9 @@ std::vector<ReplicaMove> Placer::moves_without(NodeId node) const {
   std::vector<GroupReplicas> now = places();
   std::vector<ReplicaMove> moves;
   // Each round moves one replica of a group.
-  for (auto next = place_replicas(left, now); !next.empty(); next = place_replicas(left, now)) {
+  const Evening evening{.disks = false};
+  for (auto next = place_replicas(left, now, evening); !next.empty();
+       next = place_replicas(left, now, evening)) {
     for (GroupReplicas& changed : next) {
       const auto place = std::ranges::lower_bound(now, changed.group, {}, &GroupReplicas::group);
       for (const NodeId to : changed.nodes) {

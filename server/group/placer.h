@@ -2,6 +2,8 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "net/routing/routing_table.h"
@@ -20,6 +22,16 @@ struct ReplicaMove {
   NodeId to;
 };
 
+// What the nodes have last said about their disks.
+struct DiskUse {
+  // Only with `disk_bytes` and `other_bytes`.
+  std::map<NodeId, PlacementNode> nodes;
+  // The largest replica of each group.
+  std::map<GroupId, std::uint64_t> group_bytes;
+  // Full disks give replicas away.
+  bool relieves = true;
+};
+
 // Decides on which nodes the replicas of all groups should be, for the leader of group 0.
 //
 // The algorithm is in placement.h. This class knows the nodes: which are draining, and
@@ -35,7 +47,14 @@ class Placer {
       : replica_(replica), map_(map), replace_after_us_(replace_after_us) {}
 
   // This replica begins to lead. From now on it measures how long other nodes are silent.
-  void on_admitting() { silent_since_.clear(); }
+  void on_admitting() {
+    silent_since_.clear();
+    disks_.reset();
+  }
+  // From now on a new leader evens nothing out before set_disks(): it could move replicas back to a
+  // full disk.
+  void expect_disks() { expects_disks_ = true; }
+  void set_disks(DiskUse disks) { disks_ = std::move(disks); }
   // There are several nodes, and the address of every node with replicas is known.
   [[nodiscard]] bool active() const;
   // Returns the groups whose replicas should move now, with their new nodes. A leader calls this
@@ -64,6 +83,8 @@ class Placer {
   const std::int64_t replace_after_us_;
   // The nodes with replicas that are silent now, and since when (monotonic time).
   std::map<NodeId, std::int64_t> silent_since_;
+  std::optional<DiskUse> disks_;
+  bool expects_disks_ = false;
 };
 
 }  // namespace lignum::server

@@ -2,6 +2,7 @@
 
 // The requests to a group and its replies, as plain values for the services.
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -13,7 +14,9 @@
 #include <utility>
 #include <vector>
 
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
+#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -37,6 +40,14 @@ struct ShardBounds {
   Offset next;  // the watermark: first offset not yet committed
   // Append time of the record before `next`, if there ever was one.
   std::optional<TimeUs> last_append = std::nullopt;
+  // Set if they are those of a sealed section.
+  std::optional<net::Section> successor = std::nullopt;
+
+  // The closed time of the shard, given that of its group.
+  [[nodiscard]] TimeUs closed_time(TimeUs of_group) const {
+    const bool ends = successor && !mutant(Mutant::kSealedShardClosesTime);
+    return ends ? std::min(of_group, successor->after) : of_group;
+  }
 };
 
 // An error, with the shard's bounds or the leader if they help the caller to continue.
@@ -72,6 +83,8 @@ struct AppendRequest {
   std::optional<Offset> expected_offset;
   std::int64_t deadline_monotonic_us = 0;
   Comeback comeback = Comeback::kNewId;
+  // As in AdmissionRequest.
+  Offset kept_from{};
 };
 
 struct AppendOutcome {
@@ -121,6 +134,7 @@ struct OffsetsRequest {
   std::int64_t confirm_by_monotonic_us = 0;
   // In place of `at`: find the first record that is kept from here on.
   std::optional<Offset> from = std::nullopt;
+  bool with_bytes = false;
 };
 
 struct OffsetsOutcome {
@@ -129,6 +143,8 @@ struct OffsetsOutcome {
   TimeUs closed_time = 0;
   // Append time of the record at `offset`, if the log can tell.
   std::optional<TimeUs> offset_time = std::nullopt;
+  // As in ShardStatusOutcome, if it was asked for.
+  std::uint64_t bytes = 0;
 };
 
 struct TrimOutcome {

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <utility>
 
+#include "net/routing/sections.h"
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -154,11 +155,13 @@ void RetentionNews::tell() {
 }
 
 Retainer::Retainer(Replica& replica, const ShardState& state, StreamSizes& sizes,
-                   const std::function<bool(Payload)>& propose, RetentionNews& news)
+                   const std::function<bool(Payload)>& propose,
+                   std::function<bool(ShardKey)> is_oldest, RetentionNews& news)
     : replica_(replica),
       state_(state),
       sizes_(sizes),
       propose_(propose),
+      is_oldest_(std::move(is_oldest)),
       news_(news),
       ages_(replica, state, propose) {}
 
@@ -193,7 +196,7 @@ void Retainer::look_at_shards(const Now& now) {
 void Retainer::look_at(ShardKey key, const Shard& shard, const Now& now) {
   if (shard.retention_ms < 0 && shard.retention_bytes < 0) return;
   const Offset fitting = fitting_start(key, shard, now);
-  if (shard.start == shard.next || !replica_.admitting()) return;
+  if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return;
   const storage::Log& log = replica_.log();
   const RetentionView view{
       .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
@@ -203,7 +206,7 @@ void Retainer::look_at(ShardKey key, const Shard& shard, const Now& now) {
   // A trim that cannot be proposed now is found again by a later tick.
   if (!start || !propose_(encode_trim_shard(key, *start))) return;
   const bool for_age = young_start(shard, view) == *start;
-  news_.on_cut({.shard = key,
+  news_.on_cut({.shard = net::shard_of(key),
                 .from = shard.start,
                 .to = *start,
                 .reason = for_age ? RetentionReason::kAge : RetentionReason::kSize});

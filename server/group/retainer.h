@@ -107,9 +107,11 @@ class Retainer {
   // Number of shards checked in one tick. The next tick continues after them.
   static constexpr std::size_t kShardsPerTickMax = 1024;
 
-  // `propose` proposes a command. It returns false if that is not possible now.
+  // `propose` proposes a command. It returns false if that is not possible now. `is_oldest`
+  // tells whether no older section of a shard has records: only then is a section trimmed.
   Retainer(Replica& replica, const ShardState& state, StreamSizes& sizes,
-           const std::function<bool(Payload)>& propose, RetentionNews& news);
+           const std::function<bool(Payload)>& propose, std::function<bool(ShardKey)> is_oldest,
+           RetentionNews& news);
 
   // This replica begins to admit. Call this before it accepts a batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
@@ -136,6 +138,7 @@ class Retainer {
   const ShardState& state_;
   StreamSizes& sizes_;
   std::function<bool(Payload)> propose_;
+  std::function<bool(ShardKey)> is_oldest_;
   RetentionNews& news_;
   AgeKeeper ages_;
   std::int64_t next_tick_ = 0;

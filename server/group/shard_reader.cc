@@ -1,5 +1,7 @@
 #include "server/group/shard_reader.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -11,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
+#include "net/routing/sections.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
@@ -63,10 +65,20 @@ std::unexpected<Refusal> other_history(const ShardBounds& bounds) {
               .bounds = bounds});
 }
 
+// For a read at or beyond the end of a sealed section.
+std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor) {
+  if (from >= successor.first) return refuse(Errc::kNotLeader, "the shard has moved");
+  return std::unexpected(Refusal{
+      .error = Error(Errc::kCorrupt, fmt::format("offsets {} to {} were lost with the quorum of "
+                                                 "their group",
+                                                 from.value(), successor.first.value() - 1)),
+      .readable_from = successor.first});
+}
+
 }  // namespace
 
 ShardBounds bounds_of(const Shard& shard) {
-  ShardBounds bounds{.start = shard.start, .next = shard.next};
+  ShardBounds bounds{.start = shard.start, .next = shard.next, .successor = shard.successor};
   if (shard.last_append != 0) bounds.last_append = shard.last_append;
   return bounds;
 }
@@ -95,6 +107,9 @@ void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
                                               request.from.value(), bounds->start.value())),
         .bounds = bounds}));
     return;
+  }
+  if (bounds->successor && request.from >= bounds->next) {
+    return reply(beyond_seal(request.from, *bounds->successor));
   }
   if (request.from > bounds->next && !replica_.admitting()) {
     // It may well exist already, where the leader is.
@@ -137,7 +152,7 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
                       .next = request.from,
                       .next_after = bounds.last_append,
                       .bounds = bounds,
-                      .closed_time = replica_.closed_time()});
+                      .closed_time = bounds.closed_time(replica_.closed_time())});
     return;
   }
   if (request.close && replica_.halted()) {
@@ -298,7 +313,7 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
                       .bounds = *bounds,
                       .closed_time = mutant(Mutant::kClosedByWhatIsProposed)
                                          ? replica_.last_stamp()
-                                         : replica_.closed_time()};
+                                         : bounds->closed_time(replica_.closed_time())};
   if (outcome.batches.size() > kReadBatchesMax) {
     outcome.batches.erase(outcome.batches.begin() + kReadBatchesMax, outcome.batches.end());
   }

@@ -56,6 +56,7 @@ class ShardReader {
   //   kTrimmed           `from` is below the shard's bounds, which are returned
   //   kOffsetOutOfRange  `from` is above them; they are returned, too
   //   kSkew              a closed time later than latest_close() was asked for
+  //   kNotLeader         the section is sealed, and `from` belongs to the next one
   //   kUnavailable       the shard is not open here
   //   kHalted            a closed time was asked for, but the group accepts no more entries
   //   kCorrupt, kIo      the first record cannot be read; with Refusal's readable_from
@@ -69,7 +70,7 @@ class ShardReader {
   void wake(ShardKey shard);
   // An entry was applied.
   void on_applied(const Entry& entry);
-  // A shard was dropped or trimmed. Checks its parked reads again.
+  // A shard was dropped, trimmed or sealed. Checks its parked reads again.
   void on_bounds_changed(ShardKey shard);
   // A snapshot has replaced the state. Checks all parked reads again.
   void on_restored();

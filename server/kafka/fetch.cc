@@ -15,7 +15,10 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "net/wire/moment.h"
+#include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -28,7 +31,9 @@
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/record_messages.h"
+#include "server/service/call.h"
 #include "server/service/rates.h"
+#include "server/service/sections.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 
@@ -87,8 +92,12 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
 
  private:
   struct Part {
+    // The stored key of the newest section, its group, and where it begins.
     ShardKey shard;
     GroupId group;
+    Offset first;
+    // Where the oldest section began.
+    Offset oldest;
     // The first offset that the reply does not have.
     Offset next;
     // What the client takes of it, less what the reply has.
@@ -100,10 +109,13 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   };
 
   void add_part(const Fetch::Partition& asked, Fetched& answer, ShardKey shard) {
-    const GroupId group = job_.table().find(shard.stream)->shards[shard.shard.value()];
-    by_group_[group].push_back(parts_.size());
-    parts_.push_back({.shard = shard,
-                      .group = group,
+    const net::StreamRoute& stream = *job_.table().find(shard.stream);
+    const net::Section newest = job_.router().newest_section(stream, shard.shard);
+    by_group_[newest.group].push_back(parts_.size());
+    parts_.push_back({.shard = net::stored_key(shard, newest.number),
+                      .group = newest.group,
+                      .first = newest.first,
+                      .oldest = stream.oldest(shard.shard).first,
                       .next = Offset(static_cast<std::uint64_t>(asked.offset)),
                       .room = size_from(asked.bytes_max),
                       .answer = &answer});
@@ -111,7 +123,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
 
   [[nodiscard]] ReadRequest request_for(const Part& part) const {
     return {.shard = part.shard,
-            .from = part.next,
+            .from = std::max(part.next, part.first),
             .close = std::nullopt,
             .confirm_by_monotonic_us = job_.now_us() + Exchange::kAskWithin};
   }
@@ -122,7 +134,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     const auto bounds = !read ? std::nullopt : *read ? (*read)->bounds : read->error().bounds;
     if (bounds) {
       answer.watermark = answer.stable_offset = static_cast<std::int64_t>(bounds->next.value());
-      answer.start_offset = static_cast<std::int64_t>(bounds->start.value());
+      const Offset start = bounds->start == part.first ? part.oldest : bounds->start;
+      answer.start_offset = static_cast<std::int64_t>(start.value());
     }
     if (read && *read) return;
     complete_ = true;
@@ -144,7 +157,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       reads.reserve(indexes.size());
       for (const std::size_t index : indexes) {
         ReadRequest request = request_for(parts_[index]);
-        request.deadline_monotonic_us = deadline_;
+        // With records of an older section to read, there is nothing to wait for.
+        if (request.from == parts_[index].next) request.deadline_monotonic_us = deadline_;
         request.bounds_only = true;
         request.called_off = called_off_;
         reads.emplace_back(std::move(request),
@@ -208,12 +222,44 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
         wave_[place].second = std::move(read);
       });
       wave_.emplace_back(index, std::nullopt);
+      if (part.next < part.first) {
+        read_older(part, request.bytes_max, std::move(back));
+        continue;
+      }
       static_cast<void>(job_.router().on_group(
           part.group, [request, back = std::move(back)](DataGroup& data) mutable {
             data.read(request, std::move(back));
           }));
     }
     job_.then([self = shared_from_this(), index] { self->after_wave(index); });
+  }
+
+  // The node's own service finds the older sections of a shard that has moved.
+  void read_older(const Part& part, std::size_t bytes_max, Exchange::Back<Read> back) {
+    Call call{.request = {},
+              .payload = {},
+              .deadline_monotonic_us = job_.now_us() + Exchange::kAskWithin};
+    wire::ReadRequest& wanted = *call.request.mutable_read();
+    wanted.set_stream(part.shard.stream.value());
+    wanted.set_shard(net::shard_of(part.shard).shard.value());
+    wanted.set_from_offset(part.next.value());
+    wanted.set_bytes_max(static_cast<std::uint32_t>(bytes_max));
+    ReadOutcome outcome;
+    outcome.bounds = {.start = part.first,
+                      .next = Offset(static_cast<std::uint64_t>(part.answer->watermark))};
+    serve_in_sections(job_.router(), std::move(call),
+                      [outcome, back = std::move(back)](Answer answer) mutable {
+                        if (auto error = net::failure_of(answer.response))
+                          return back(Read(refuse(*std::move(error))));
+                        for (const wire::BatchInfo& info : answer.response.read().batches()) {
+                          Entry batch;
+                          batch.header.base_offset = Offset(info.base_offset());
+                          batch.header.record_count = info.record_count();
+                          batch.payload = std::move(answer.payload[outcome.batches.size()]);
+                          outcome.batches.push_back(std::move(batch));
+                        }
+                        back(Read(std::move(outcome)));
+                      });
   }
 
   // A guess, so that reads on their way count in the budget. A read returns at least one batch.

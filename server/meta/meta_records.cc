@@ -1,6 +1,7 @@
 // Commands and pairs of MetaState as bytes; decoding trusts nothing.
 
 #include <fmt/format.h>
+#include <google/protobuf/repeated_ptr_field.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -23,6 +24,8 @@
 #include "raft/base/types.h"
 #include "server/meta/cluster_map.h"
 #include "server/meta/meta_state.h"
+#include "server/meta/move_book.h"
+#include "server/meta/placement.h"
 #include "server/meta/stream_settings.h"
 #include "storage/format/byte_order.h"
 #include "storage/node/state_store.h"
@@ -34,12 +37,6 @@ namespace {
 constexpr std::string_view kClusterKey = "c";
 constexpr std::size_t kGroupKeyBytes = 5;
 constexpr std::size_t kStreamKeyBytes = 9;
-
-Payload encode(const schema::MetaCommand& command) {
-  std::vector<std::byte> bytes(command.ByteSizeLong());
-  command.SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
-  return Payload(std::move(bytes));
-}
 
 void put(std::span<const GroupReplicas> groups,
          google::protobuf::RepeatedPtrField<schema::GroupNodes>& out) {
@@ -97,10 +94,17 @@ std::string stream_record(const net::StreamRoute& stream) {
   record.set_retention_ms(stream.retention_ms);
   record.set_retention_bytes(stream.retention_bytes);
   record.set_created_us(stream.created);
+  encode_moved(stream, record);
   return record.SerializeAsString();
 }
 
 }  // namespace
+
+Payload payload_of(const schema::MetaCommand& command) {
+  std::vector<std::byte> bytes(command.ByteSizeLong());
+  command.SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
+  return Payload(std::move(bytes));
+}
 
 Payload encode_init_cluster(const InitClusterCommand& command) {
   schema::MetaCommand out;
@@ -115,7 +119,7 @@ Payload encode_init_cluster(const InitClusterCommand& command) {
     node.set_node(other.node.value());
     node.set_incarnation(other.incarnation.value());
   }
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_create_stream(const CreateStreamCommand& command) {
@@ -126,7 +130,7 @@ Payload encode_create_stream(const CreateStreamCommand& command) {
   body.set_retention_ms(command.retention_ms);
   body.set_retention_bytes(command.retention_bytes);
   body.set_pick(command.pick);
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_change_stream(const ChangeStreamCommand& command) {
@@ -135,32 +139,32 @@ Payload encode_change_stream(const ChangeStreamCommand& command) {
   body.set_name(command.name);
   if (command.retention_ms) body.set_retention_ms(*command.retention_ms);
   if (command.retention_bytes) body.set_retention_bytes(*command.retention_bytes);
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_delete_stream(std::string_view name) {
   schema::MetaCommand out;
   out.mutable_delete_stream()->set_name(name.data(), name.size());
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_allocate_producers(std::uint32_t count) {
   schema::MetaCommand out;
   out.mutable_allocate_producers()->set_count(count);
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces) {
   schema::MetaCommand out;
   out.mutable_add_node()->set_incarnation(incarnation.value());
   if (replaces) out.mutable_add_node()->set_replaces(replaces->value());
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_remove_node(NodeId node) {
   schema::MetaCommand out;
   out.mutable_remove_node()->set_node(node.value());
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_set_address(const net::NodeRoute& node) {
@@ -173,32 +177,32 @@ Payload encode_set_address(const net::NodeRoute& node) {
   body.set_start_mark(node.start_mark);
   body.set_zone(node.zone);
   body.set_command_version(node.command_version);
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_set_draining(NodeId node, bool draining) {
   schema::MetaCommand out;
   out.mutable_set_draining()->set_node(node.value());
   out.mutable_set_draining()->set_draining(draining);
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_set_replicas(std::span<const GroupReplicas> groups) {
   schema::MetaCommand out;
   put(groups, *out.mutable_set_replicas()->mutable_groups());
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_add_groups(std::span<const GroupReplicas> groups) {
   schema::MetaCommand out;
   put(groups, *out.mutable_add_groups()->mutable_groups());
-  return encode(out);
+  return payload_of(out);
 }
 
 Payload encode_set_token(std::string_view token) {
   schema::MetaCommand out;
   out.mutable_set_token()->set_token(token.data(), token.size());
-  return encode(out);
+  return payload_of(out);
 }
 
 std::uint32_t command_version_of(const Payload& command) {
@@ -218,6 +222,11 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kRemoveKey:
     case schema::MetaCommand::kNoteKeyUse:
       return 2;
+    case schema::MetaCommand::kPlanMove:
+    case schema::MetaCommand::kNoteSection:
+    case schema::MetaCommand::kForgetSection:
+    case schema::MetaCommand::kBalanceOff:
+      return net::kMovesCommandVersion;
     case schema::MetaCommand::kInitCluster:
     case schema::MetaCommand::kCreateStream:
     case schema::MetaCommand::kDeleteStream:
@@ -265,6 +274,9 @@ std::vector<storage::StateWrite> MetaState::take_changes() {
   for (const GroupId group : map_.take_changes()) {
     writes.push_back({.key = group_key(group), .value = group_record(map_.groups().at(group))});
   }
+  if (moves_.take_changed()) {
+    writes.push_back({.key = std::string(MoveBook::kKey), .value = moves_.record()});
+  }
   for (const StreamId id : std::exchange(changed_streams_, {})) {
     const auto found = streams_.find(id);
     writes.push_back({.key = stream_key(id),
@@ -280,6 +292,7 @@ void MetaState::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   visit(kClusterKey, cluster_record());
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
+  if (const auto moves = moves_.record()) visit(MoveBook::kKey, *moves);
   for (const auto& [id, stream] : streams_) visit(stream_key(id), stream_record(stream));
   users_.for_each(visit);
 }
@@ -289,6 +302,7 @@ Result<void> MetaState::restore(std::string_view key, std::string_view value) {
   if (key.size() == kGroupKeyBytes && key[0] == 'g') {
     return restore_group(GroupId(load_be<std::uint32_t>(std::as_bytes(std::span(key)), 1)), value);
   }
+  if (key == MoveBook::kKey) return moves_.restore(value);
   if (key.starts_with('u')) return users_.restore(key, value);
   if (key.size() != kStreamKeyBytes || key[0] != 't') {
     return fail(Errc::kCorrupt, "a key of group 0's state has an unknown form");
@@ -370,6 +384,7 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
                           .retention_bytes = record.retention_bytes(),
                           .created = record.created_us()};
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
+  TRY(decode_moved(record, stream));
   streams_.emplace(id, std::move(stream));
   table_ = nullptr;
   return {};

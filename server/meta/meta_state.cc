@@ -16,6 +16,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -133,6 +134,15 @@ MetaOutcome MetaState::carry_out(const schema::MetaCommand& command, TimeUs now)
     case schema::MetaCommand::kNoteKeyUse: {
       const auto changed = users_.apply(command, now);
       return changed ? MetaOutcome(UsersChanged{}) : MetaOutcome(changed.error());
+    }
+    case schema::MetaCommand::kPlanMove:
+    case schema::MetaCommand::kNoteSection:
+    case schema::MetaCommand::kForgetSection:
+    case schema::MetaCommand::kBalanceOff: {
+      const auto changed = moves_.apply(command, now, streams_, data_groups_);
+      if (!changed) return changed.error();
+      if (const std::optional<StreamId>& stream = *changed) catalogue_changed(*stream);
+      return MapChanged{};
     }
     case schema::MetaCommand::BODY_NOT_SET:
       break;
@@ -341,6 +351,14 @@ std::shared_ptr<const net::RoutingTable> MetaState::table() const {
   table_ = std::move(next);
   stale_streams_.clear();
   return table_;
+}
+
+void MetaState::set_sections(ShardKey shard, std::vector<net::Section> sections) {
+  net::StreamRoute& stream = streams_.at(shard.stream);
+  stream.shards.at(shard.shard.value()) = sections.back().group;
+  stream.moved.erase(shard.shard);
+  if (sections.back().number > 0) stream.moved[shard.shard].sections = std::move(sections);
+  catalogue_changed(shard.stream);
 }
 
 void MetaState::reset() { *this = MetaState(); }

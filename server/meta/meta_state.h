@@ -8,8 +8,8 @@
 // is not an error of apply(); last_outcome() returns its result. After a change of the catalogue
 // table() returns a new snapshot with a higher epoch.
 //
-// Pairs: "c" -> ClusterRecord, "g" group (big-endian u32) -> GroupRecord, "t" stream id (big-endian
-// u64) -> StreamRecord, "u" name -> UserRecord.
+// Pairs: "c" -> ClusterRecord, "g" group (big-endian u32) -> GroupRecord, "m" -> BalanceRecord, "t"
+// stream id (big-endian u64) -> StreamRecord, "u" name -> UserRecord.
 
 #include <array>
 #include <cstddef>
@@ -27,12 +27,14 @@
 
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/state_machine.h"
 #include "server/meta/cluster_map.h"
+#include "server/meta/move_book.h"
 #include "server/meta/placement.h"
 #include "server/meta/user_book.h"
 #include "storage/node/state_store.h"
@@ -97,6 +99,8 @@ struct ChangeStreamCommand {
 inline constexpr std::size_t kPlacesAtOnceMax = 1000;
 [[nodiscard]] Payload encode_set_token(std::string_view token);
 
+[[nodiscard]] Payload payload_of(const schema::MetaCommand& command);
+
 // The lowest command version of a replica that understands the command.
 [[nodiscard]] std::uint32_t command_version_of(const Payload& command);
 
@@ -120,7 +124,7 @@ struct ProducersAllocated {
 struct NodeAdded {
   NodeId id;
 };
-// A node or the places of replicas were changed.
+// A node, or the places of replicas or shards were changed.
 struct MapChanged {};
 struct TokenSet {};
 struct UsersChanged {};
@@ -141,6 +145,8 @@ class MetaState final : public StateMachine {
   // Turns the restored catalogue of a backup into that of a new cluster, of which `node` is the
   // only one. No id that the old cluster has given out since the backup is given out again.
   void begin_anew(const ClusterId& cluster, const net::NodeRoute& node, std::string_view token);
+  // Also for a restore: the shard, which must exist, has these sections. They are consecutive.
+  void set_sections(ShardKey shard, std::vector<net::Section> sections);
 
   // Returns the result of the newest command. Precondition: a command was applied.
   [[nodiscard]] const MetaOutcome& last_outcome() const;
@@ -152,6 +158,7 @@ class MetaState final : public StateMachine {
   // 64 hexadecimal digits; empty until it is set.
   [[nodiscard]] const std::string& token() const { return token_; }
   [[nodiscard]] const UserBook& users() const { return users_; }
+  [[nodiscard]] const MoveBook& moves() const { return moves_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
   // The newest snapshot; never null.
@@ -194,6 +201,7 @@ class MetaState final : public StateMachine {
   std::map<StreamId, net::StreamRoute> streams_;
   std::map<std::string, StreamId, std::less<>> by_name_;
   UserBook users_;
+  MoveBook moves_;
 
   std::optional<MetaOutcome> last_outcome_;
   // Built on demand after a change: from the previous table and the streams that changed since.

@@ -41,12 +41,20 @@ struct Host {
   std::size_t leads = 0;
   // Groups that may relieve it.
   std::vector<Group*> groups{};
+  double disk_bytes = 0;
+  double used_bytes = 0;
+
+  // The part of its disk that is used, with `more` bytes. 0 if that is unknown.
+  [[nodiscard]] double fill(double more = 0) const {
+    return disk_bytes == 0 ? 0 : (used_bytes + more) / disk_bytes;
+  }
 };
 
 struct Group {
   // The preferred leader first.
   std::vector<Host*> members;
   bool changed = false;
+  double bytes = 0;
 
   [[nodiscard]] bool has(const Host* host) const {
     return std::ranges::find(members, host) != members.end();
@@ -64,20 +72,31 @@ struct Group {
     });
   }
 
+  // Whether the replica may go to `to` only because that has fewer. It must not come back to a disk
+  // that it has left. Disks that are equally full, or shared, are no obstacle.
+  [[nodiscard]] bool fits(const Host* from, const Host* to) const {
+    constexpr double kEqual = 0.02;
+    return to->fill(bytes) <= std::max(kDiskRoomy, from->fill(-bytes) + kEqual);
+  }
+
   void add(Host* host) {
     members.push_back(host);
     ++host->replicas;
+    host->used_bytes += bytes;
     changed = true;
   }
   void remove(Host* host) {
     std::erase(members, host);
     --host->replicas;
+    host->used_bytes -= bytes;
     changed = true;
   }
   void replace(Host* leaver, Host* successor) {
     std::ranges::replace(members, leaver, successor);
     --leaver->replicas;
     ++successor->replicas;
+    leaver->used_bytes -= bytes;
+    successor->used_bytes += bytes;
     changed = true;
   }
 };
@@ -89,6 +108,8 @@ class Placement {
     for (const PlacementNode& node : nodes) {
       Host& host = host_of(node.node);
       host.leaving = node.leaving;
+      host.disk_bytes = static_cast<double>(node.disk_bytes);
+      host.used_bytes = static_cast<double>(node.other_bytes);
       if (node.leaving) continue;
       if (!node.zone.empty()) host.zone = zones.try_emplace(node.zone, host.zone).first->second;
       staying_.push_back(&host);
@@ -96,15 +117,18 @@ class Placement {
     std::ranges::sort(staying_, {}, &Host::node);
     for (const GroupReplicas& each : now) {
       Group& group = groups_.emplace_back();
+      group.bytes = static_cast<double>(each.bytes);
       for (const NodeId node : each.nodes) group.add(&host_of(node));
       group.changed = false;
     }
   }
 
-  void improve() {
+  void improve(Evening evening) {
     for (Group& group : groups_) repair(group);
     // Replicas that find a new place improve the balance, too. So it is looked at after them.
-    if (std::ranges::none_of(groups_, &Group::changed)) spread_replicas();
+    const bool moved =
+        std::ranges::any_of(groups_, &Group::changed) || (evening.disks && relieve_disk());
+    if (!moved && evening.counts) spread_replicas();
     spread_leaders();
   }
 
@@ -124,10 +148,11 @@ class Placement {
   // nodes have a replica.
   [[nodiscard]] Host* successor(const Group& group, const Host* leaver = nullptr) const {
     Host* best = nullptr;
-    std::pair<bool, std::size_t> least;
+    std::tuple<bool, bool, std::size_t> least;
     for (Host* host : staying_) {
       if (group.has(host)) continue;
-      const std::pair cost(group.shares_zone(host, leaver), host->replicas);
+      const std::tuple cost(group.shares_zone(host, leaver), host->fill(group.bytes) > kDiskRoomy,
+                            host->replicas);
       if (best != nullptr && cost >= least) continue;
       best = host;
       least = cost;
@@ -149,6 +174,46 @@ class Placement {
     if (worst->leaving || !group.shares_zone(next, worst)) group.replace(worst, next);
   }
 
+  // The emptiest node that can take the group's replica from `from`, or null.
+  [[nodiscard]] Host* roomy_host(const Group& group, const Host* from) const {
+    Host* best = nullptr;
+    for (Host* host : staying_) {
+      const bool may = !group.has(host) && host->disk_bytes > 0 &&
+                       host->fill(group.bytes) <= kDiskRoomy &&
+                       (!group.shares_zone(host, from) || group.shares_zone(from));
+      if (may && (best == nullptr || host->fill() < best->fill())) best = host;
+    }
+    return best;
+  }
+
+  // Moves one replica away from the fullest disk that can give one. False if there is none.
+  bool relieve_disk() {
+    // Aims well below the limit, so that the next move is not due at once.
+    constexpr double kAim = (kDiskHigh + kDiskRoomy) / 2;
+    constexpr double kWorthAMove = 0.001;
+    std::vector<Host*> full = staying_;
+    std::erase_if(full, [](const Host* host) { return host->fill() <= kDiskHigh; });
+    std::ranges::sort(full, {},
+                      [](const Host* host) { return std::pair(-host->fill(), host->node); });
+    for (Host* const host : full) {
+      // The smallest replica that is enough, or else the largest one.
+      const auto cost = [host](const Group& group) {
+        const bool enough = host->fill(-group.bytes) <= kAim;
+        return std::pair(!enough, enough ? group.bytes : -group.bytes);
+      };
+      Group* best = nullptr;
+      for (Group& group : groups_) {
+        const bool helps = group.has(host) && group.bytes >= kWorthAMove * host->disk_bytes &&
+                           roomy_host(group, host) != nullptr;
+        if (helps && (best == nullptr || cost(group) < cost(*best))) best = &group;
+      }
+      if (best == nullptr) continue;
+      best->replace(host, roomy_host(*best, host));
+      return true;
+    }
+    return false;
+  }
+
   void spread_replicas() {
     for (Group& group : groups_) {
       for (Host* member : group.members) member->groups.push_back(&group);
@@ -165,6 +230,7 @@ class Placement {
       if (group.changed) return false;
       Host* const next = successor(group, host);
       if (next == nullptr || host->replicas < next->replicas + 2) return false;
+      if (!group.fits(host, next)) return false;
       if (group.shares_zone(next, host) && !group.shares_zone(host)) return false;
       group.replace(host, next);
       return true;
@@ -222,14 +288,15 @@ class Placement {
 }  // namespace
 
 std::vector<GroupReplicas> place_replicas(std::span<const PlacementNode> nodes,
-                                          std::span<const GroupReplicas> now) {
+                                          std::span<const GroupReplicas> now, Evening evening) {
   Placement placement(nodes, now);
-  placement.improve();
+  placement.improve(evening);
   std::vector<GroupReplicas> changes;
   for (std::size_t group = 0; group < now.size(); ++group) {
     std::vector<NodeId> wanted = placement.nodes(group);
     if (wanted == now[group].nodes) continue;
-    changes.push_back({.group = now[group].group, .nodes = std::move(wanted)});
+    changes.push_back(
+        {.group = now[group].group, .nodes = std::move(wanted), .bytes = now[group].bytes});
   }
   return changes;
 }

@@ -32,12 +32,28 @@ struct PlacementNode {
   std::string zone{};
   // Its replicas are to be moved elsewhere: it is drained, removed or lost.
   bool leaving = false;
+  // The size of its disk, 0 if unknown, and how much of it is used by other things than replicas.
+  std::uint64_t disk_bytes = 0;
+  std::uint64_t other_bytes = 0;
 };
 
 struct GroupReplicas {
   GroupId group;
   // Distinct. The first one is the preferred leader.
   std::vector<NodeId> nodes;
+  // What one replica takes on a disk.
+  std::uint64_t bytes = 0;
+};
+
+// Parts of a disk. Above the first one a node gives replicas away, to nodes that stay below the
+// second one.
+inline constexpr double kDiskHigh = 0.85;
+inline constexpr double kDiskRoomy = 0.75;
+
+// Which moves are made only to even things out.
+struct Evening {
+  bool disks = true;
+  bool counts = true;
 };
 
 inline constexpr std::size_t kReplicasPerGroup = 3;
@@ -53,9 +69,12 @@ inline constexpr std::size_t kReplicasPerGroup = 3;
 // * A group has replicas on three nodes, or on all if there are fewer. A replica on a leaving node
 //   keeps its place until another node can take it.
 // * The replicas of a group lie in as many zones as possible.
-// * All nodes have about as many replicas. One moves only to a node that has at least two fewer.
+// * No disk is fuller than kDiskHigh. Only one replica of a result moves for that.
+// * All nodes have about as many replicas. One moves only to a node that has at least two fewer,
+//   and whose disk has room or is no fuller.
 // * All nodes are the preferred leader of about as many groups, by the same rule.
 [[nodiscard]] std::vector<GroupReplicas> place_replicas(std::span<const PlacementNode> nodes,
-                                                        std::span<const GroupReplicas> now);
+                                                        std::span<const GroupReplicas> now,
+                                                        Evening evening = {});
 
 }  // namespace lignum::server

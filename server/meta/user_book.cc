@@ -20,6 +20,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/meta/meta_state.h"
 #include "server/meta/stream_settings.h"
 #include "storage/node/state_store.h"
 
@@ -32,12 +33,6 @@ constexpr char kUserKey = 'u';
 constexpr std::size_t kRuleBytes = 8;
 // A damaged record must not lead to a number that was used before.
 constexpr std::uint32_t kKeyNumbersMax = std::uint32_t{1} << 31U;
-
-Payload payload_of(const schema::MetaCommand& command) {
-  std::vector<std::byte> bytes(command.ByteSizeLong());
-  command.SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
-  return Payload(std::move(bytes));
-}
 
 std::string bytes_of(const net::KeyHash& hash) {
   std::string bytes(hash.size(), '\0');

@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "net/client/client_shell.h"
@@ -29,7 +30,7 @@ std::shared_ptr<net::ClientShell> InnerClients::now() {
   const bool acts = !wanted.token.empty();
   const MutexLock lock(mutex_);
   if (client_ == nullptr || acts != acts_) {
-    former_ = client_;
+    if (client_) former_.push_back(client_);
     client_ = std::make_shared<net::ClientShell>(std::move(wanted), acts ? Caller::kNode : "");
     acts_ = acts;
     // It does not wait for a node, and the token has been checked.
@@ -39,11 +40,21 @@ std::shared_ptr<net::ClientShell> InnerClients::now() {
   return client_;
 }
 
+void InnerClients::on_tick() {
+  // Closed after the lock is released: their last callbacks may call now().
+  std::vector<std::shared_ptr<net::ClientShell>> unused;
+  const MutexLock lock(mutex_);
+  for (auto& former : former_) {
+    if (former.use_count() == 1) unused.push_back(std::move(former));
+  }
+  std::erase(former_, nullptr);
+}
+
 void InnerClients::cancel() {
   const MutexLock lock(mutex_);
   cancelled_ = true;
   if (client_) client_->cancel();
-  if (const auto former = former_.lock()) former->cancel();
+  for (const auto& former : former_) former->cancel();
 }
 
 }  // namespace lignum::server

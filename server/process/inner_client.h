@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/client/client.h"
 #include "net/client/client_shell.h"
@@ -12,7 +13,7 @@
 namespace lignum::server {
 
 // The client of the whole cluster that runs inside the node. It begins with the node itself.
-// Owned by App; HTTP and the Kafka front end ask through it.
+// Owned by App; HTTP, the Kafka front end and the moves of shards ask through it.
 //
 // While the cluster has no users and serves everybody, nobody logs in, and there may be nodes of
 // older versions that do not encrypt: it is a plain client then. As soon as there are users, one
@@ -27,6 +28,8 @@ class InnerClients {
   [[nodiscard]] std::shared_ptr<net::ClientShell> now() EXCLUDES(mutex_);
   // How it gets to the nodes.
   [[nodiscard]] ClientOptions options() const;
+  // Closes the former clients that no request uses any more. Not from the thread of a client.
+  void on_tick() EXCLUDES(mutex_);
   // Ends everything that clients do, also those of later requests.
   void cancel() EXCLUDES(mutex_);
 
@@ -36,8 +39,8 @@ class InnerClients {
   Mutex mutex_;
   std::shared_ptr<net::ClientShell> client_ GUARDED_BY(mutex_);
   bool acts_ GUARDED_BY(mutex_) = false;
-  // The one before it, as long as requests use it.
-  std::weak_ptr<net::ClientShell> former_ GUARDED_BY(mutex_);
+  // Those before it. now() may be called on their own threads, which must not destroy them.
+  std::vector<std::shared_ptr<net::ClientShell>> former_ GUARDED_BY(mutex_);
   bool cancelled_ GUARDED_BY(mutex_) = false;
 };
 

@@ -37,6 +37,14 @@ std::uint64_t resident_bytes() {
   return resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
 }
 
+std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path) {
+  std::error_code failed;
+  const std::filesystem::space_info space = std::filesystem::space(path, failed);
+  if (failed) return {};
+  const std::uint64_t used = space.capacity - space.free;
+  return {used, used + space.available};
+}
+
 std::int64_t process_cpu_us() {
   rusage usage{};
   if (::getrusage(RUSAGE_SELF, &usage) != 0) return 0;

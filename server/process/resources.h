@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "server/process/logging.h"
 #include "server/settings/options.h"
@@ -16,6 +17,9 @@ namespace lignum::server {
 
 // 0 if unknown.
 [[nodiscard]] std::uint64_t resident_bytes();
+// The used bytes of the disk of `path`, and the used and available ones together, as `df` counts
+// them. Both 0 if unknown.
+[[nodiscard]] std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path);
 // User and system time since the start of the process, in microseconds.
 [[nodiscard]] std::int64_t process_cpu_us();
 

@@ -1,11 +1,13 @@
 
+#include <fmt/format.h>
+
 #include <expected>
 #include <memory>
 #include <optional>
 #include <utility>
 
-#include <fmt/format.h>
 #include "net/proto/client.pb.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -13,6 +15,7 @@
 #include "server/group/requests.h"
 #include "server/router.h"
 #include "server/service/call.h"
+#include "server/service/sections.h"
 #include "server/service/services.h"
 #include "server/shard/producer_table.h"
 #include "storage/format/compression.h"
@@ -60,8 +63,10 @@ Result<Payload> with_times(Bytes batch, TimeMs now) {
 void serve_append(const Router& router, Call call, Respond respond) {
   const wire::AppendRequest& wanted = call.request.append();
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
-  const auto group = find_group(router, shard);
-  if (!group) return respond(failure(group.error()));
+  const auto table = router.table();
+  const auto stream = find_stream(router, *table, shard);
+  if (!stream) return respond(failure(stream.error()));
+  const net::Section section = router.newest_section(**stream, shard.shard);
   auto summary = validate_batch(call.payload.bytes());
   if (call.from_kafka && summary && summary->event_time_min <= kNoTimestamp) {
     auto timed = with_times(call.payload.bytes(), router.now().wall_us / 1000);
@@ -74,23 +79,26 @@ void serve_append(const Router& router, Call call, Respond respond) {
     const auto known = check_producer(router, producer->id);
     if (!known) return respond(failure(known.error()));
   }
-  AppendRequest request{.shard = shard,
+  AppendRequest request{.shard = net::stored_key(shard, section.number),
                         .batch = std::move(call.payload),
                         .summary = *summary,
                         .expected_offset = std::nullopt,
                         .deadline_monotonic_us = call.deadline_monotonic_us,
-                        .comeback = call.from_kafka ? Comeback::kNewEpoch : Comeback::kNewId};
+                        .comeback = call.from_kafka ? Comeback::kNewEpoch : Comeback::kNewId,
+                        .kept_from = (*stream)->oldest(shard.shard).first};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below: exactly one of the two ways uses it.
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent =
-      router.on_group(*group, [request = std::move(request), back](DataGroup& data_group) mutable {
-        data_group.append(std::move(request),
-                          [back](const std::expected<AppendOutcome, Refusal>& outcome) {
-                            (*back)(outcome ? encode(*outcome) : failure(outcome.error()));
-                          });
+  const auto reply = [&router, back, shard,
+                      section](const std::expected<AppendOutcome, Refusal>& outcome) {
+    if (outcome) return (*back)(encode(*outcome));
+    (*back)(for_shard(router, shard, section, failure(outcome.error())));
+  };
+  const auto sent = router.on_group(
+      section.group, [request = std::move(request), reply](DataGroup& data_group) mutable {
+        data_group.append(std::move(request), reply);
       });
-  if (!sent) (*back)(failure(sent.error()));
+  if (!sent) reply(std::unexpected(sent.error()));
 }
 
 }  // namespace lignum::server

@@ -86,14 +86,14 @@ static_assert(kBatchBytesMax + kMessage.header_bytes_max + net::kPrefixBytes <=
 static_assert(kCore.uncommitted_bytes_max <= kMessage.message_bytes_max);
 static_assert(kMessage.message_bytes_max <= storage::kSegmentBytesMax);
 
-Result<GroupId> find_group(const Router& router, ShardKey shard) {
-  const auto table = router.table();
-  if (const auto group = table->group_of(shard)) return *group;
-  if (table->too_old_for(shard.stream) && !router.alone()) {
+Result<const net::StreamRoute*> find_stream(const Router& router, const net::RoutingTable& table,
+                                            ShardKey shard) {
+  if (const net::StreamRoute* const stream = table.find(shard)) return stream;
+  if (table.too_old_for(shard.stream) && !router.alone()) {
     return fail(Errc::kUnavailable, fmt::format("stream {} is not known on this node yet; retry",
                                                 shard.stream.value()));
   }
-  if (table->find(shard.stream) == nullptr) {
+  if (table.find(shard.stream) == nullptr) {
     return fail(Errc::kNotFound, fmt::format("no stream has the id {}", shard.stream.value()));
   }
   return fail(Errc::kNotFound,

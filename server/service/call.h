@@ -64,8 +64,11 @@ inline constexpr std::size_t kFailureTextMax = 4096;
 
 [[nodiscard]] std::string chain_bytes(const Hash128& chain);
 
-// Returns the group of a shard. kNotFound if the catalogue does not contain the stream or shard.
-[[nodiscard]] Result<GroupId> find_group(const Router& router, ShardKey shard);
+// Returns the stream of a shard, valid as long as `table`. kNotFound if the catalogue does not
+// contain the stream or shard.
+[[nodiscard]] Result<const net::StreamRoute*> find_stream(const Router& router,
+                                                          const net::RoutingTable& table,
+                                                          ShardKey shard);
 
 // Checks that a producer id was allocated or is a content id. kUnknownProducer if it was not;
 // kUnavailable if this node may not know it yet. Without this check a client could invent a very

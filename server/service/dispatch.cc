@@ -1,5 +1,7 @@
 #include "server/service/dispatch.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <exception>
@@ -8,7 +10,6 @@
 #include <optional>
 #include <utility>
 
-#include <fmt/format.h>
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -18,6 +19,7 @@
 #include "server/service/node.h"
 #include "server/service/rates.h"
 #include "server/service/rights.h"
+#include "server/service/sections.h"
 #include "server/service/services.h"
 
 namespace lignum::server {
@@ -37,17 +39,15 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kAppend:
       return serve_append(router, std::move(call), std::move(respond));
     case Body::kRead:
-      return serve_read(router, call, std::move(respond));
     case Body::kOffsets:
-      return serve_offsets(router, call, std::move(respond));
+    case Body::kTrim:
+      return serve_in_sections(router, std::move(call), std::move(respond));
     case Body::kCreateStream:
       return serve_create_stream(router, call, std::move(respond));
     case Body::kListStreams:
       return serve_list_streams(router, context.access, call, std::move(respond));
     case Body::kDescribeStream:
       return serve_describe_stream(router, call, std::move(respond));
-    case Body::kTrim:
-      return serve_trim(router, call, std::move(respond));
     case Body::kChangeStream:
       return serve_change_stream(router, call, std::move(respond));
     case Body::kDeleteStream:
@@ -72,6 +72,10 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
       return serve_read_group(router, context.facts, call, std::move(respond));
     case Body::kConsumers:
       return serve_consumers(context, call, std::move(respond));
+    case Body::kShards:
+      return serve_shards(context, call, std::move(respond));
+    case Body::kSection:
+      return serve_section(context, std::move(call), std::move(respond));
     // The session answers these.
     case Body::kHello:
     case Body::kPing:
@@ -87,9 +91,10 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
 void add_leader_address(const ServiceContext& context, Answer& answer) {
   if (!answer.response.has_failure() || !answer.response.failure().has_leader_node()) return;
   wire::Failure& failure = *answer.response.mutable_failure();
-  if (auto address = context.address_of(NodeId(failure.leader_node()))) {
-    failure.set_leader(*std::move(address));
-  }
+  auto address = context.address_of(NodeId(failure.leader_node()));
+  if (!address) return;
+  const bool moved = static_cast<Errc>(failure.code()) == Errc::kNotFound;
+  *(moved ? failure.mutable_group_leader() : failure.mutable_leader()) = *std::move(address);
 }
 
 // Replies to these tell what is in a stream.

@@ -13,6 +13,7 @@
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
 #include "server/router.h"
+#include "server/service/balancer.h"
 #include "server/service/call.h"
 #include "server/service/node.h"
 
@@ -28,6 +29,7 @@ struct ServiceContext {
   std::function<std::optional<std::string>(NodeId)> address_of;
   AccessPolicy access{};
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
+  std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
 };
 
 // `respond` is called exactly once.

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 #include "server/group/data_group.h"

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
@@ -25,6 +26,10 @@ struct NodeFacts {
   std::string data_directory;
   std::function<std::uint64_t()> uptime_ms;
   std::function<std::uint64_t()> disk_free_bytes;
+  // Used bytes of that disk, and used and available ones together, as `df` counts. 0: unknown.
+  std::function<std::pair<std::uint64_t, std::uint64_t>()> disk_use = [] {
+    return std::pair<std::uint64_t, std::uint64_t>();
+  };
   std::function<std::uint64_t()> resident_bytes;
   std::function<std::int64_t()> cpu_us;
   std::function<std::uint32_t()> connections;

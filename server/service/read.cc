@@ -1,6 +1,5 @@
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <memory>
@@ -116,16 +115,16 @@ Answer encode(const OffsetsOutcome& outcome, TimeUs now) {
   if (outcome.bounds.last_append) reply.set_watermark_after_us(*outcome.bounds.last_append);
   if (outcome.offset_time) reply.set_offset_time_us(*outcome.offset_time);
   reply.set_now_us(now);
+  reply.set_sealed(outcome.bounds.successor.has_value());
+  reply.set_bytes(outcome.bytes);
   return answer;
 }
 
 }  // namespace
 
-void serve_read(const Router& router, const Call& call, Respond respond) {
-  const wire::ReadRequest& wanted = call.request.read();
+void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
+                std::int64_t deadline_monotonic_us, Respond respond) {
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
-  const auto group = find_group(router, shard);
-  if (!group) return respond(failure(group.error()));
   const std::int64_t waits_until =
       router.now().monotonic_us + std::int64_t{wanted.wait_ms()} * 1000;
   std::shared_ptr<RecordCounter> counter;
@@ -140,16 +139,16 @@ void serve_read(const Router& router, const Call& call, Respond respond) {
   ReadRequest request{.shard = shard,
                       .from = Offset(wanted.from_offset()),
                       .bytes_max = wanted.bytes_max(),
-                      .deadline_monotonic_us = std::min(waits_until, call.deadline_monotonic_us),
+                      .deadline_monotonic_us = std::min(waits_until, deadline_monotonic_us),
                       .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask(),
                       .judge = std::move(judge),
                       .close = std::nullopt,
                       .linearizable = wanted.linearizable(),
-                      .confirm_by_monotonic_us = call.deadline_monotonic_us};
+                      .confirm_by_monotonic_us = deadline_monotonic_us};
   if (wanted.has_close_us()) request.close = wanted.close_us();
   if (wanted.has_after_us()) request.after = wanted.after_us();
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(*group, [request, counter, back](DataGroup& data_group) {
+  const auto sent = router.on_group(group, [request, counter, back](DataGroup& data_group) {
     data_group.read(request, [counter, back](std::expected<ReadOutcome, Refusal> outcome) {
       if (!outcome) return (*back)(failure(outcome.error()));
       Answer answer = encode(std::move(*outcome));
@@ -160,19 +159,18 @@ void serve_read(const Router& router, const Call& call, Respond respond) {
   if (!sent) (*back)(failure(sent.error()));
 }
 
-void serve_offsets(const Router& router, const Call& call, Respond respond) {
-  const wire::OffsetsRequest& wanted = call.request.offsets();
+void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
+                   std::int64_t deadline_monotonic_us, Respond respond) {
   OffsetsRequest request{
       .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
       .at = std::nullopt,
       .linearizable = wanted.linearizable(),
-      .confirm_by_monotonic_us = call.deadline_monotonic_us};
+      .confirm_by_monotonic_us = deadline_monotonic_us};
   if (wanted.has_at_us()) request.at = wanted.at_us();
   if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
-  const auto group = find_group(router, request.shard);
-  if (!group) return respond(failure(group.error()));
+  request.with_bytes = wanted.with_bytes();
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(*group, [&router, request, back](DataGroup& data_group) {
+  const auto sent = router.on_group(group, [&router, request, back](DataGroup& data_group) {
     data_group.offsets(
         request, [&router, back](const std::expected<OffsetsOutcome, Refusal>& outcome) {
           (*back)(outcome ? encode(*outcome, router.now().wall_us) : failure(outcome.error()));

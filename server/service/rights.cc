@@ -1,5 +1,7 @@
 #include "server/service/rights.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <expected>
@@ -7,7 +9,6 @@
 #include <string_view>
 #include <utility>
 
-#include <fmt/format.h>
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/tls/login.h"
@@ -61,6 +62,8 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
 
 Result<Need> need_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
+  const bool of_shard = request.has_read() || request.has_offsets() || request.has_trim();
+  if (of_shard && request.has_group()) return Need{.right = Right::kAdmin};
   switch (request.body_case()) {
     case Body::kHello:
     case Body::kPing:
@@ -99,7 +102,15 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
     case Body::kAddGroups:
     case Body::kSetLogLevel:
     case Body::kReadGroup:
+    // See check_request().
+    case Body::kSection:
       return Need{.right = Right::kAdmin};
+    case Body::kShards: {
+      if (!request.shards().has_load()) return Need{.right = Right::kAdmin};
+      const std::string& name = request.shards().load().stream();
+      // A list leaves out what the user has no right to.
+      return Need{.right = name.empty() ? Right::kLogin : Right::kAnyRight, .name = name};
+    }
     case Body::kUsers: {
       // Everybody may see what they may do themselves.
       const bool changes = request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
@@ -129,7 +140,9 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
   if (mutant(Mutant::kRightsNotChecked)) return {};
   const auto users = router.users();
   const auto table = router.table();
-  const auto need = need_of(request, *table);
+  auto need = need_of(request, *table);
+  // Without users, the inner clients of nodes may have no token.
+  if (request.has_section() && !users->empty()) need = Need{.right = Right::kToken};
   TRY(check_started(router, policy, caller, need ? need->right : Right::kAnyRight));
   const auto& names = request.resolve().names();
   for (int i = 0; i < std::min(names.size(), kResolveNamesMax); ++i) {

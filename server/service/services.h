@@ -2,6 +2,7 @@
 
 // The services: one function for each kind of client request. dispatch() calls them.
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -23,11 +24,13 @@ namespace lignum::server {
 
 void serve_append(const Router& router, Call call, Respond respond);
 
-// The read services: read batches of a shard from an offset on, and get the first and next offset
-// of a shard.
+// The read services: read batches of a section from an offset on, and get its first and next
+// offset. These and serve_trim() ask this node's replica of `group`; sections.h finds the sections.
 
-void serve_read(const Router& router, const Call& call, Respond respond);
-void serve_offsets(const Router& router, const Call& call, Respond respond);
+void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
+                std::int64_t deadline_monotonic_us, Respond respond);
+void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
+                   std::int64_t deadline_monotonic_us, Respond respond);
 
 // Reads a whole group for a backup (server/group/group_reader.h).
 void serve_read_group(const Router& router, const NodeFacts& facts, const Call& call,
@@ -41,7 +44,8 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
                         Respond respond);
 // Asks the group of each shard. If a group is halted, the reply marks its shards as unavailable.
 void serve_describe_stream(const Router& router, const Call& call, Respond respond);
-void serve_trim(const Router& router, const Call& call, Respond respond);
+void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
+                std::int64_t deadline_monotonic_us, Respond respond);
 void serve_change_stream(const Router& router, const Call& call, Respond respond);
 void serve_delete_stream(const Router& router, const Call& call, Respond respond);
 
@@ -72,6 +76,11 @@ void serve_remove_node(const Router& router, const Call& call, Respond respond);
 // Lists users. Administrators also change them, and get their keys.
 
 void serve_users(const ServiceContext& context, const Call& call, Respond respond);
+
+// Lists the load of shards, moves one, or tells about the balance.
+void serve_shards(const ServiceContext& context, const Call& call, Respond respond);
+// What nodes ask each other for that.
+void serve_section(const ServiceContext& context, Call call, Respond respond);
 
 // Finds, lists and deletes consumer groups, and sets their offsets.
 

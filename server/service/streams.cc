@@ -1,4 +1,6 @@
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <atomic>
 #include <cstddef>
@@ -9,9 +11,9 @@
 #include <string>
 #include <utility>
 
-#include <fmt/format.h>
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -22,6 +24,7 @@
 #include "server/router.h"
 #include "server/service/call.h"
 #include "server/service/rights.h"
+#include "server/service/sections.h"
 #include "server/service/services.h"
 
 namespace lignum::server {
@@ -108,6 +111,32 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
 
 namespace {
 
+// Completes the status of a shard's newest section by the older ones.
+void add_older(const Router& router, ShardKey shard,
+               const std::shared_ptr<Description>& description, wire::ShardStatus& status) {
+  // Short, because writers describe their stream, too.
+  constexpr std::int64_t kPatienceUs = 400'000;
+  Call call{.request = {},
+            .payload = {},
+            .deadline_monotonic_us = router.now().monotonic_us + kPatienceUs};
+  wire::OffsetsRequest& wanted = *call.request.mutable_offsets();
+  wanted.set_stream(shard.stream.value());
+  wanted.set_shard(shard.shard.value());
+  wanted.set_with_bytes(true);
+  serve_in_sections(router, std::move(call), [description, &status](const Answer& all) {
+    if (all.response.has_failure()) {
+      wire::Failure& unavailable = *status.mutable_unavailable();
+      unavailable = all.response.failure();
+      unavailable.set_message(cut_text(unavailable.message(), description->trouble_bytes_max));
+    } else {
+      status.set_start_offset(
+          std::min(all.response.offsets().start_offset(), status.next_offset()));
+      status.set_bytes(all.response.offsets().bytes());
+    }
+    description->one_done();
+  });
+}
+
 // As the catalogue is known here.
 void describe_known(const Router& router, const wire::DescribeStreamRequest& request,
                     Respond respond) {
@@ -137,12 +166,15 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
     status.set_shard(static_cast<std::uint32_t>(i));
     status.set_group(stream->shards[i].value());
     const ShardKey key{.stream = stream->id, .shard = ShardNumber(static_cast<std::uint32_t>(i))};
-    const auto sent =
-        router.on_group(stream->shards[i], [description, &status, key](DataGroup& group) {
-          const auto outcome = group.shard_status(key);
+    const ShardKey stored = net::stored_key(key, stream->newest(key.shard).number);
+    const bool has_older = stream->sections(key.shard).size() > 1;
+    const auto sent = router.on_group(
+        stream->shards[i], [&router, description, &status, stored, has_older](DataGroup& group) {
+          const auto outcome = group.shard_status(stored);
           if (!outcome) description->note_refusal(status.shard(), outcome.error());
           encode_status(outcome, description->trouble_bytes_max, status);
-          description->one_done();
+          if (!outcome || !has_older) return description->one_done();
+          add_older(router, net::shard_of(stored), description, status);
         });
     if (!sent) {
       description->note_refusal(status.shard(), sent.error());
@@ -178,15 +210,13 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
   });
 }
 
-void serve_trim(const Router& router, const Call& call, Respond respond) {
-  const wire::TrimRequest& wanted = call.request.trim();
+void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
+                std::int64_t deadline_monotonic_us, Respond respond) {
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
-  const auto group = find_group(router, shard);
-  if (!group) return respond(failure(group.error()));
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto sent =
-      router.on_group(*group, [shard, before = Offset(wanted.before_offset()),
-                               deadline = call.deadline_monotonic_us, back](DataGroup& data_group) {
+      router.on_group(group, [shard, before = Offset(wanted.before_offset()),
+                              deadline = deadline_monotonic_us, back](DataGroup& data_group) {
         data_group.trim(shard, before, deadline,
                         [back](const std::expected<TrimOutcome, Refusal>& outcome) {
                           if (!outcome) return (*back)(failure(outcome.error()));

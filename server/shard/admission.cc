@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <deque>
 #include <map>
@@ -10,6 +9,7 @@
 #include <span>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -18,17 +18,33 @@
 #include "raft/entry.h"
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_state.h"
+#include "storage/format/record_batch.h"
 
 namespace lignum::server {
 
+namespace {
+
+// Without batches if there is none.
+ProducerSession applied_session(const Shard& shard, ProducerId producer, Offset kept_from) {
+  const ProducerSession* const applied = shard.producers.find(producer);
+  if (applied == nullptr) return {};
+  // A content whose records were deleted may be appended again.
+  const Offset kept = shard.start > shard.first ? shard.start : kept_from;
+  const bool deleted = is_content_id(producer) && applied->batches.back().base_offset < kept;
+  return deleted ? ProducerSession() : *applied;
+}
+
+}  // namespace
+
 void Admission::begin() {
-  CHECK(!active_ && in_flight_.empty() && dropping_.empty());
+  CHECK(!active_ && in_flight_.empty() && dropping_.empty() && sealing_.empty());
   active_ = true;
 }
 
 void Admission::end() {
   in_flight_.clear();
   dropping_.clear();
+  sealing_.clear();
   active_ = false;
 }
 
@@ -54,6 +70,11 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
                                                              request.shard.stream.value(),
                                                              request.shard.shard.value()))};
   }
+  const auto seal = sealing_.find(request.shard);
+  if (shard->successor || (seal != sealing_.end() && !mutant(Mutant::kSealedShardAdmits))) {
+    return Refused{.error = Error(Errc::kNotLeader, "the shard has moved to another group"),
+                   .rests_on = shard->successor ? std::nullopt : std::optional(seal->second)};
+  }
   const Lane* lane = lane_of(request.shard);
   const Offset next = lane == nullptr
                           ? shard->next
@@ -76,13 +97,7 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const Lane* lane
                                             const AdmissionRequest& request, Offset next) const {
   if (!request.producer) return Admitted{.base_offset = next};
   // The session as it will be once everything in flight is applied.
-  ProducerSession session;
-  if (const ProducerSession* applied = shard.producers.find(request.producer->id)) {
-    // A content whose records were deleted may be appended again.
-    const bool deleted =
-        is_content_id(request.producer->id) && applied->batches.back().base_offset < shard.start;
-    if (!deleted) session = *applied;
-  }
+  ProducerSession session = applied_session(shard, request.producer->id, request.kept_from);
   std::optional<LogId> rests_on;
   const std::span<const Stamped> own =
       lane == nullptr ? std::span<const Stamped>() : lane->of(request.producer->id);
@@ -138,19 +153,23 @@ void Admission::dropping(ShardKey shard, LogId id) {
   dropping_.insert_or_assign(shard, id);
 }
 
+void Admission::sealing(ShardKey shard, LogId id) {
+  CHECK(active_);
+  sealing_.emplace(shard, id);
+}
+
 void Admission::applied(const Entry& entry) {
   if (!active_) return;
   if (entry.header.kind == EntryKind::kBatch) retire(entry);
   if (entry.header.kind == EntryKind::kCommand) {
-    const auto drop =
-        std::find_if(dropping_.begin(), dropping_.end(),
-                     [id = entry.header.id()](const auto& each) { return each.second == id; });
-    if (drop != dropping_.end()) dropping_.erase(drop);
+    const auto is_it = [id = entry.header.id()](const auto& each) { return each.second == id; };
+    std::erase_if(dropping_, is_it);
+    std::erase_if(sealing_, is_it);
   }
 }
 
 std::size_t Admission::in_flight() const {
-  std::size_t count = dropping_.size();
+  std::size_t count = dropping_.size() + sealing_.size();
   for (const auto& [shard, lane] : in_flight_) count += lane.queue.size();
   return count;
 }

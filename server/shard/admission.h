@@ -25,6 +25,8 @@ struct AdmissionRequest {
   std::optional<ProducerStamp> producer;
   std::optional<Offset> expected_offset;
   Comeback comeback = Comeback::kNewId;
+  // Of a shard that has moved: the records below it are known to be deleted.
+  Offset kept_from{};
 };
 
 // Propose the batch with this base offset.
@@ -70,11 +72,14 @@ class Admission {
   // The core accepted a DropShard. From now on appends to this shard are refused, although the
   // state contains the shard until the entry is applied.
   void dropping(ShardKey shard, LogId id);
+  // The same for a SealShard. Appends are refused with kNotLeader once it is applied.
+  void sealing(ShardKey shard, LogId id);
+  [[nodiscard]] bool is_sealing(ShardKey shard) const { return sealing_.contains(shard); }
   // The core accepted the batch as entry `id`.
   void accepted(const AdmissionRequest& request, Offset base_offset, LogId id);
   // `entry` was applied to the state.
   void applied(const Entry& entry);
-  // Number of accepted batches and drops that are not applied yet.
+  // Number of accepted batches, drops and seals that are not applied yet.
   [[nodiscard]] std::size_t in_flight() const;
 
  private:
@@ -106,8 +111,9 @@ class Admission {
   const ShardState& state_;
   bool active_ = false;
   std::map<ShardKey, Lane> in_flight_;
-  // Drops in flight; at most one for each shard of the state.
+  // Drops and seals in flight; at most one of each for each shard of the state.
   std::map<ShardKey, LogId> dropping_;
+  std::map<ShardKey, LogId> sealing_;
 };
 
 }  // namespace lignum::server

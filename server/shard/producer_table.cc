@@ -24,8 +24,10 @@ std::int32_t last_sequence_of(std::int32_t first, std::uint32_t records) {
   return static_cast<std::int32_t>((std::int64_t{first} + records - 1) % kSequences);
 }
 
-// None for a producer that may begin.
-std::optional<Error> refuse_unknown(std::optional<ProducerId> evicted, const ProducerStamp& stamp) {
+// For a producer without a session.
+ProducerVerdict judge_unknown(std::optional<ProducerId> evicted, const ProducerStamp& stamp,
+                              Comeback comeback) {
+  if (comeback == Comeback::kNewEpoch && stamp.epoch > 0) evicted.reset();
   if (stamp.base_sequence != 0 && !mutant(Mutant::kUnknownProducerIsNew)) {
     return Error(Errc::kUnknownProducer,
                  fmt::format("producer {} begins at sequence {}, but this shard does not know the "
@@ -39,7 +41,7 @@ std::optional<Error> refuse_unknown(std::optional<ProducerId> evicted, const Pro
                     "{}), so the batch may be a duplicate; request a new producer id",
                     stamp.id.value(), evicted->value()));
   }
-  return std::nullopt;
+  return ProducerAccepts{};
 }
 
 }  // namespace
@@ -56,9 +58,7 @@ ProducerVerdict judge_producer(const ProducerSession* session, std::optional<Pro
     return ProducerDuplicate{.original = session->batches.back()};
   }
   if (session == nullptr) {
-    if (comeback == Comeback::kNewEpoch && stamp.epoch > 0) evicted.reset();
-    if (auto error = refuse_unknown(evicted, stamp)) return *std::move(error);
-    return ProducerAccepts{};
+    return judge_unknown(evicted, stamp, comeback);
   }
   if (stamp.epoch < session->epoch) {
     return Error(Errc::kProducerFenced, fmt::format("producer {} has epoch {}; epoch {} is fenced",
@@ -93,7 +93,7 @@ std::optional<ProducerId> ProducerTable::record(const ProducerStamp& stamp,
   const auto [at, fresh] = sessions_.try_emplace(stamp.id);
   ProducerSession& session = at->second;
   Touched& others = touched(stamp.id);
-  if (!fresh) others.by_index.erase(session.last_index);
+  if (!fresh) others.by_offset.erase(session.batches.back().base_offset);
   if (fresh || stamp.epoch != session.epoch || is_content_id(stamp.id)) session.batches.clear();
   session.epoch = stamp.epoch;
   session.last_index = index;
@@ -101,23 +101,32 @@ std::optional<ProducerId> ProducerTable::record(const ProducerStamp& stamp,
     session.batches.erase(session.batches.begin());
   }
   session.batches.push_back(batch);
-  others.by_index.emplace(index, stamp.id);
-  if (others.by_index.size() <= others.sessions_max) return std::nullopt;
-  const ProducerId oldest = others.by_index.begin()->second;
-  others.by_index.erase(others.by_index.begin());
+  others.by_offset.emplace(batch.base_offset, stamp.id);
+  if (others.by_offset.size() <= others.sessions_max) return std::nullopt;
+  const ProducerId oldest = others.by_offset.begin()->second;
+  others.by_offset.erase(others.by_offset.begin());
   sessions_.erase(oldest);
   if (!is_content_id(oldest)) evicted_ = std::max(evicted_.value_or(oldest), oldest);
   return oldest;
 }
 
+void ProducerTable::evict_all() {
+  for (const auto& [offset, id] : producers_.by_offset) {
+    evicted_ = std::max(evicted_.value_or(id), id);
+  }
+  sessions_.clear();
+  producers_.by_offset.clear();
+  contents_.by_offset.clear();
+}
+
 Result<void> ProducerTable::restore(ProducerId id, ProducerSession session) {
   CHECK(!session.batches.empty());
   Touched& others = touched(id);
-  if (others.by_index.size() >= others.sessions_max || sessions_.contains(id) ||
-      others.by_index.contains(session.last_index)) {
+  if (others.by_offset.size() >= others.sessions_max || sessions_.contains(id) ||
+      others.by_offset.contains(session.batches.back().base_offset)) {
     return fail(Errc::kCorrupt, "a producer's record contradicts those before it");
   }
-  others.by_index.emplace(session.last_index, id);
+  others.by_offset.emplace(session.batches.back().base_offset, id);
   sessions_.emplace(id, std::move(session));
   return {};
 }

@@ -36,7 +36,7 @@ struct ProducerSession {
   static constexpr std::size_t kBatchesMax = 5;
 
   std::int16_t epoch = 0;
-  // Index of the producer's last entry.
+  // Index of the producer's last entry. Only for images that older versions read.
   Index last_index;
   // Oldest first, at least one.
   std::vector<ProducedBatch> batches;
@@ -97,7 +97,7 @@ class ProducerTable {
 
   [[nodiscard]] const ProducerSession* find(ProducerId id) const;
   // Number of producers that are remembered, without content ids.
-  [[nodiscard]] std::size_t size() const { return producers_.by_index.size(); }
+  [[nodiscard]] std::size_t size() const { return producers_.by_offset.size(); }
   [[nodiscard]] const std::map<ProducerId, ProducerSession>& sessions() const { return sessions_; }
   // The highest id of a producer that was ever evicted. Empty if none was.
   [[nodiscard]] std::optional<ProducerId> evicted() const { return evicted_; }
@@ -106,17 +106,19 @@ class ProducerTable {
   std::optional<ProducerId> record(const ProducerStamp& stamp, const ProducedBatch& batch,
                                    Index index);
   // Adds a session from a checkpoint or image. kCorrupt if the table cannot have contained it: its
-  // id or its last entry is already there, or there are too many sessions.
+  // id or its last batch is already there, or there are too many sessions.
   Result<void> restore(ProducerId id, ProducerSession session);
   void restore_evicted(std::optional<ProducerId> evicted) { evicted_ = evicted; }
+  // Evicts every session.
+  void evict_all();
 
   friend bool operator==(const ProducerTable&, const ProducerTable&) = default;
 
  private:
-  // Sessions that compete for the same places, ordered by last use.
+  // Sessions that compete for the same places, ordered by the offset of their last batch.
   struct Touched {
     std::size_t sessions_max;
-    std::map<Index, ProducerId> by_index = {};
+    std::map<Offset, ProducerId> by_offset = {};
     friend bool operator==(const Touched&, const Touched&) = default;
   };
   [[nodiscard]] Touched& touched(ProducerId id) {

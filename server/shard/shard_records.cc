@@ -1,3 +1,5 @@
+// The commands (declared in shard_state.h) and the pairs of ShardState as bytes.
+
 #include "server/shard/shard_records.h"
 
 #include <cstddef>
@@ -7,12 +9,19 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "server/shard/append_ages.h"
+#include "server/shard/consumer_table.h"
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_state.h"
 #include "storage/format/byte_order.h"
@@ -36,7 +45,137 @@ std::string key_text(std::size_t bytes, ShardKey key) {
 
 constexpr std::uint32_t kSequenceMax = std::numeric_limits<std::int32_t>::max();
 
+Payload encode(const schema::ShardCommand& command) {
+  std::vector<std::byte> bytes(command.ByteSizeLong());
+  command.SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
+  return Payload(std::move(bytes));
+}
+
+template <class Body>
+Body& name(ShardKey shard, Body& body) {
+  body.set_stream(shard.stream.value());
+  body.set_shard(shard.shard.value());
+  return body;
+}
+
+void put(const ShardSettings& settings, schema::OpenShard& open) {
+  name(settings.key, open);
+  open.set_start(settings.start.value());
+  open.set_chain_low(settings.chain.low);
+  open.set_chain_high(settings.chain.high);
+  open.set_retention_ms(settings.retention_ms);
+  open.set_retention_bytes(settings.retention_bytes);
+}
+
 }  // namespace
+
+Payload encode_open_shard(const ShardSettings& settings) {
+  schema::ShardCommand command;
+  put(settings, *command.mutable_open());
+  return encode(command);
+}
+
+Payload encode_drop_shard(ShardKey shard) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_drop());
+  return encode(command);
+}
+
+Payload encode_trim_shard(ShardKey shard, Offset start) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_trim()).set_start(start.value());
+  return encode(command);
+}
+
+Payload encode_seal_shard(ShardKey shard, GroupId to) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_seal()).set_group(to.value());
+  return encode(command);
+}
+
+Payload encode_seal_shard(ShardKey shard, const net::Section& known_successor) {
+  schema::ShardCommand command;
+  encode_section(known_successor, *name(shard, *command.mutable_seal()).mutable_known());
+  return encode(command);
+}
+
+Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after) {
+  schema::ShardCommand command;
+  schema::TakeShard& take = *command.mutable_take();
+  put({.key = shard,
+       .start = before.next,
+       .chain = before.chain,
+       .retention_ms = before.retention_ms,
+       .retention_bytes = before.retention_bytes},
+      *take.mutable_open());
+  take.set_after_us(after);
+  take.set_last_append_us(before.last_append);
+  if (mutant(Mutant::kProducersStayBehind)) return encode(command);
+  if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
+  for (const auto& [id, session] : before.producers.sessions()) {
+    schema::TakenProducer& producer = *take.add_producers();
+    producer.set_id(id.value());
+    producer.set_record(encode_producer_record(session));
+  }
+  return encode(command);
+}
+
+Payload encode_forget_producers(ShardKey shard) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_forget_producers());
+  return encode(command);
+}
+
+Payload encode_compared(std::uint64_t recovery) {
+  schema::ShardCommand command;
+  command.set_compared(recovery);
+  return encode(command);
+}
+
+Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us) {
+  schema::ShardCommand command;
+  command.mutable_note_age()->set_stamp_us(note.stamp);
+  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
+  command.mutable_note_age()->set_wall_ahead_us(wall_ahead_us);
+  return encode(command);
+}
+
+Payload encode_note_gap(const AgeNote& note) {
+  schema::ShardCommand command;
+  command.mutable_note_age()->set_stamp_us(note.stamp);
+  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
+  command.mutable_note_age()->set_gap(true);
+  return encode(command);
+}
+
+Payload encode_close_gap(std::int64_t wall_ahead_us) {
+  schema::ShardCommand command;
+  command.mutable_close_gap()->set_wall_ahead_us(wall_ahead_us);
+  return encode(command);
+}
+
+std::uint32_t version_of_shard_command(Bytes payload) {
+  schema::ShardCommand command;
+  CHECK(command.ParseFromArray(payload.data(), static_cast<int>(payload.size())));
+  switch (command.body_case()) {
+    case schema::ShardCommand::kNoteAge:
+    case schema::ShardCommand::kCloseGap:
+      return 1;
+    case schema::ShardCommand::kConsumers:
+      return kConsumersCommandVersion;
+    case schema::ShardCommand::kSeal:
+    case schema::ShardCommand::kTake:
+    case schema::ShardCommand::kForgetProducers:
+    case schema::ShardCommand::kCompared:
+      return net::kMovesCommandVersion;
+    case schema::ShardCommand::kOpen:
+    case schema::ShardCommand::kDrop:
+    case schema::ShardCommand::kTrim:
+    case schema::ShardCommand::BODY_NOT_SET:
+      return 0;
+  }
+  return 0;
+}
 
 std::string shard_key_text(ShardKey key) { return key_text(kShardKeyBytes, key); }
 
@@ -75,6 +214,9 @@ std::string encode_shard_record(const Shard& shard) {
   if (evicted && !mutant(Mutant::kEvictionsNotKept)) {
     record.set_evicted_producer(evicted->value());
   }
+  record.set_first(shard.first.value());
+  record.set_after_us(shard.after);
+  if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
   return record.SerializeAsString();
 }
 
@@ -98,7 +240,26 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   if (record.has_evicted_producer()) {
     shard.producers.restore_evicted(ProducerId(record.evicted_producer()));
   }
+  shard.first = Offset(record.first());
+  shard.after = record.after_us();
+  if (record.has_successor()) shard.successor = decode_section(record.successor());
   return {};
+}
+
+void encode_section(const net::Section& section, schema::SectionRecord& record) {
+  record.set_number(section.number);
+  record.set_group(section.group.value());
+  record.set_first(section.first.value());
+  record.set_after_us(section.after);
+  record.set_listed_us(section.listed);
+}
+
+net::Section decode_section(const schema::SectionRecord& record) {
+  return {.number = record.number(),
+          .group = GroupId(record.group()),
+          .first = Offset(record.first()),
+          .after = record.after_us(),
+          .listed = record.listed_us()};
 }
 
 std::string encode_producer_record(const ProducerSession& session) {

@@ -11,10 +11,15 @@
 #include <string>
 #include <string_view>
 
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_state.h"
+
+namespace lignum::schema {
+class SectionRecord;
+}  // namespace lignum::schema
 
 namespace lignum::server {
 
@@ -32,6 +37,9 @@ struct StateKey {
 [[nodiscard]] std::string encode_shard_record(const Shard& shard);
 // Fills everything but the sessions of producers.
 [[nodiscard]] Result<void> decode_shard_record(std::string_view bytes, Shard& shard);
+
+void encode_section(const net::Section& section, schema::SectionRecord& record);
+[[nodiscard]] net::Section decode_section(const schema::SectionRecord& record);
 
 [[nodiscard]] std::string encode_producer_record(const ProducerSession& session);
 [[nodiscard]] Result<ProducerSession> decode_producer_record(std::string_view bytes);

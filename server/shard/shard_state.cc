@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstddef>
+#include <charconv>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
-#include "raft/base/check.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
@@ -33,14 +33,9 @@ namespace lignum::server {
 
 namespace {
 
-Payload encode(const schema::ShardCommand& command) {
-  std::vector<std::byte> bytes(command.ByteSizeLong());
-  command.SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
-  return Payload(std::move(bytes));
-}
-
-// Sorts before the shards.
+// They sort before the shards.
 constexpr std::string_view kAgesKey = "ages";
+constexpr std::string_view kComparedKey = "compared";
 
 template <class Body>
 ShardKey key_of(const Body& body) {
@@ -49,74 +44,6 @@ ShardKey key_of(const Body& body) {
 
 }  // namespace
 
-Payload encode_open_shard(const ShardSettings& settings) {
-  schema::ShardCommand command;
-  schema::OpenShard& open = *command.mutable_open();
-  open.set_stream(settings.key.stream.value());
-  open.set_shard(settings.key.shard.value());
-  open.set_start(settings.start.value());
-  open.set_chain_low(settings.chain.low);
-  open.set_chain_high(settings.chain.high);
-  open.set_retention_ms(settings.retention_ms);
-  open.set_retention_bytes(settings.retention_bytes);
-  return encode(command);
-}
-
-Payload encode_drop_shard(ShardKey shard) {
-  schema::ShardCommand command;
-  command.mutable_drop()->set_stream(shard.stream.value());
-  command.mutable_drop()->set_shard(shard.shard.value());
-  return encode(command);
-}
-
-Payload encode_trim_shard(ShardKey shard, Offset start) {
-  schema::ShardCommand command;
-  command.mutable_trim()->set_stream(shard.stream.value());
-  command.mutable_trim()->set_shard(shard.shard.value());
-  command.mutable_trim()->set_start(start.value());
-  return encode(command);
-}
-
-Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us) {
-  schema::ShardCommand command;
-  command.mutable_note_age()->set_stamp_us(note.stamp);
-  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
-  command.mutable_note_age()->set_wall_ahead_us(wall_ahead_us);
-  return encode(command);
-}
-
-Payload encode_note_gap(const AgeNote& note) {
-  schema::ShardCommand command;
-  command.mutable_note_age()->set_stamp_us(note.stamp);
-  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
-  command.mutable_note_age()->set_gap(true);
-  return encode(command);
-}
-
-Payload encode_close_gap(std::int64_t wall_ahead_us) {
-  schema::ShardCommand command;
-  command.mutable_close_gap()->set_wall_ahead_us(wall_ahead_us);
-  return encode(command);
-}
-
-std::uint32_t version_of_shard_command(Bytes payload) {
-  schema::ShardCommand command;
-  CHECK(command.ParseFromArray(payload.data(), static_cast<int>(payload.size())));
-  switch (command.body_case()) {
-    case schema::ShardCommand::kNoteAge:
-    case schema::ShardCommand::kCloseGap:
-      return 1;
-    case schema::ShardCommand::kConsumers:
-      return kConsumersCommandVersion;
-    case schema::ShardCommand::kOpen:
-    case schema::ShardCommand::kDrop:
-    case schema::ShardCommand::kTrim:
-    case schema::ShardCommand::BODY_NOT_SET:
-      return 0;
-  }
-  return 0;
-}
-
 std::optional<ShardKey> shard_of_command(Bytes payload) {
   schema::ShardCommand command;
   if (!command.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
@@ -124,6 +51,8 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
   }
   if (command.has_trim()) return key_of(command.trim());
   if (command.has_drop()) return key_of(command.drop());
+  if (command.has_seal()) return key_of(command.seal());
+  if (command.has_take()) return key_of(command.take().open());
   return std::nullopt;
 }
 
@@ -151,6 +80,11 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
                                             header.shard.shard.value()));
   }
   Shard& shard = found->second;
+  if (shard.successor && !mutant(Mutant::kSealedShardAdmits)) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} is a batch of shard {}/{}, which is sealed",
+                                            header.index.value(), header.shard.stream.value(),
+                                            header.shard.shard.value()));
+  }
   if (header.base_offset != shard.next || header.record_count == 0) {
     return fail(
         Errc::kCorrupt,
@@ -220,6 +154,18 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       return {};
     case schema::ShardCommand::kConsumers:
       return apply_consumers(command.consumers(), entry.header);
+    case schema::ShardCommand::kSeal:
+      seal(command.seal(), entry.header.append_time);
+      return {};
+    case schema::ShardCommand::kTake:
+      return take(command.take());
+    case schema::ShardCommand::kForgetProducers:
+      forget_producers(key_of(command.forget_producers()));
+      return {};
+    case schema::ShardCommand::kCompared:
+      compared_ = command.compared();
+      compared_changed_ = true;
+      return {};
     case schema::ShardCommand::BODY_NOT_SET:
       break;
   }
@@ -267,12 +213,81 @@ void ShardState::open(const schema::ShardCommand& command) {
 void ShardState::drop(ShardKey key) {
   const auto found = shards_.find(key);
   if (found == shards_.end()) return;
-  for (const auto& [producer, session] : found->second.producers.sessions()) {
+  note_changed(key, found->second);
+  consumers_.drop(key);
+  shards_.erase(found);
+}
+
+void ShardState::note_changed(ShardKey key, const Shard& shard) {
+  for (const auto& [producer, session] : shard.producers.sessions()) {
     changed_producers_.emplace(key, producer);
   }
   changed_shards_.insert(key);
-  consumers_.drop(key);
-  shards_.erase(found);
+}
+
+void ShardState::seal(const schema::SealShard& body, TimeUs now) {
+  const auto found = shards_.find(key_of(body));
+  if (found == shards_.end() || found->second.successor) return;
+  found->second.successor = body.has_known()
+                                ? decode_section(body.known())
+                                : net::Section{.number = net::section_of(found->first) + 1,
+                                               .group = GroupId(body.group()),
+                                               .first = found->second.next,
+                                               .after = now};
+  changed_shards_.insert(found->first);
+}
+
+Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
+  const schema::OpenShard& open = body.open();
+  Shard shard{.start = Offset(open.start()),
+              .next = Offset(open.start()),
+              .chain = {.low = open.chain_low(), .high = open.chain_high()},
+              .last_append = body.last_append_us(),
+              .retention_ms = open.retention_ms(),
+              .retention_bytes = open.retention_bytes(),
+              .producers = ProducerTable(sessions_max_),
+              .first = Offset(open.start()),
+              .after = body.after_us()};
+  const auto wrong = [] { return fail(Errc::kCorrupt, "a shard comes with a wrong producer"); };
+  if (body.evicted_producer() < 0) return wrong();
+  if (body.has_evicted_producer()) {
+    shard.producers.restore_evicted(ProducerId(body.evicted_producer()));
+  }
+  for (const schema::TakenProducer& producer : body.producers()) {
+    TRY_ASSIGN(session, decode_producer_record(producer.record()));
+    if (producer.id() < 0 || session.batches.back().base_offset >= shard.next) return wrong();
+    TRY(shard.producers.restore(ProducerId(producer.id()), std::move(session)));
+  }
+  return shard;
+}
+
+Result<std::pair<ShardKey, TimeUs>> ShardState::check_take(Bytes payload) const {
+  schema::ShardCommand command;
+  const bool parsed = command.ParseFromArray(payload.data(), static_cast<int>(payload.size()));
+  const ShardKey key = key_of(command.take().open());
+  if (!parsed || net::section_of(key) == 0 || !taken(command.take())) {
+    return fail(Errc::kInvalidArgument, "the payload does not open a section of a shard");
+  }
+  return std::pair(key, command.take().after_us());
+}
+
+Result<void> ShardState::take(const schema::TakeShard& body) {
+  const ShardKey key = key_of(body.open());
+  // A group keeps even its empty sections, so a late message cannot open one again.
+  if (shards_.contains(key) && !mutant(Mutant::kSectionTakenTwice)) return {};
+  TRY_ASSIGN(shard, taken(body));
+  if (shard.last_append != 0)
+    newest_batch_ = std::max(newest_batch_.value_or(0), shard.last_append);
+  note_changed(key, shard);
+  shards_.insert_or_assign(key, std::move(shard));
+  return {};
+}
+
+void ShardState::forget_producers(ShardKey key) {
+  const auto found = shards_.find(key);
+  if (found == shards_.end()) return;
+  note_changed(key, found->second);
+  found->second.producers.evict_all();
 }
 
 const Shard* ShardState::find(ShardKey key) const {
@@ -285,6 +300,11 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
   writes.reserve(changed_shards_.size() + changed_producers_.size());
   if (std::exchange(ages_changed_, false)) {
     writes.push_back({.key = std::string(kAgesKey), .value = ages_.encode()});
+  }
+  if (std::exchange(compared_changed_, false)) {
+    writes.push_back(
+        {.key = std::string(kComparedKey),
+         .value = compared_ == 0 ? std::nullopt : std::optional(std::to_string(compared_))});
   }
   for (const ShardKey& key : std::exchange(changed_shards_, {})) {
     const Shard* shard = find(key);
@@ -308,6 +328,7 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
 void ShardState::for_each(
     const std::function<void(std::string_view, std::string_view)>& visit) const {
   if (ages_ != AppendAges()) visit(kAgesKey, ages_.encode());
+  if (compared_ != 0) visit(kComparedKey, std::to_string(compared_));
   for (const auto& [key, shard] : shards_) {
     visit(shard_key_text(key), encode_shard_record(shard));
     if (mutant(Mutant::kSessionsNotInImage)) continue;
@@ -333,6 +354,11 @@ Result<void> ShardState::restore(std::string_view key, std::string_view value) {
     TRY_ASSIGN(ages, AppendAges::decode(value));
     ages_ = std::move(ages);
     return {};
+  }
+  if (key == kComparedKey) {
+    std::from_chars(value.data(), value.data() + value.size(), compared_);
+    if (compared_ != 0 && std::to_string(compared_) == value) return {};
+    return fail(Errc::kCorrupt, "the number of a recovery cannot be read");
   }
   if (const auto home = ConsumerTable::home_of(key)) return restore_consumers(*home, key, value);
   TRY_ASSIGN(parsed, parse_state_key(key));
@@ -360,6 +386,8 @@ void ShardState::reset() {
   consumers_ = {};
   ages_ = {};
   ages_changed_ = false;
+  compared_ = 0;
+  compared_changed_ = false;
   newest_batch_.reset();
   changed_shards_.clear();
   changed_producers_.clear();

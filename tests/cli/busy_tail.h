@@ -125,6 +125,12 @@ class BusyClient final : public Client {
   }
   Result<void> undrain_node(NodeId /*node*/) override { return {}; }
   Result<std::uint32_t> add_groups(std::uint32_t /*count*/) override { return 0U; }
+  Result<ShardLoads> shard_loads(std::string_view /*stream*/) override { return none(); }
+  Result<ShardMoved> move_shard(std::string_view /*stream*/, ShardNumber /*shard*/,
+                                GroupId /*group*/) override {
+    return none();
+  }
+  Result<Balance> balance(std::optional<bool> /*on*/) override { return none(); }
   Result<std::vector<User>> list_users() override { return none(); }
   Result<NewKey> add_user(const User& /*user*/) override { return none(); }
   Result<void> set_user(const User& /*user*/) override { return none(); }

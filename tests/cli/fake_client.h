@@ -89,6 +89,12 @@ class FakeClient final : public Client {
   }
   Result<void> undrain_node(NodeId /*node*/) override { return {}; }
   Result<std::uint32_t> add_groups(std::uint32_t /*count*/) override { return 0U; }
+  Result<ShardLoads> shard_loads(std::string_view /*stream*/) override { return ShardLoads(); }
+  Result<ShardMoved> move_shard(std::string_view /*stream*/, ShardNumber /*shard*/,
+                                GroupId /*group*/) override {
+    return ShardMoved();
+  }
+  Result<Balance> balance(std::optional<bool> /*on*/) override { return Balance(); }
   Result<std::vector<User>> list_users() override;
   Result<NewKey> add_user(const User& user) override;
   Result<void> set_user(const User& user) override;

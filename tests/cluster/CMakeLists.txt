@@ -70,6 +70,8 @@ if(TARGET logd AND TARGET logctl)
     SOURCES verify_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS cluster e2e)
   lignum_test(packing_test
     SOURCES packing_test.cc LIBRARIES lignum_cluster_support lignum_files fmt::fmt LABELS cluster e2e)
+  lignum_test(move_test
+    SOURCES move_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS cluster e2e)
   lignum_test(live_test
     SOURCES live_test.cc LIBRARIES lignum_processes LABELS cluster e2e)
   target_compile_definitions(live_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
@@ -84,7 +86,7 @@ if(TARGET logd AND TARGET logctl)
   foreach(test daemon_test disk_test cli_test damage_test failover_test
       follow_proof_test follow_test journal_test live_test logger_test
       many_nodes_test many_streams_test manual_test
-      memory_test
+      memory_test move_test
       outcome_test packing_test pipe_test restore_test secure_test verify_test)
     add_dependencies(${test} logd logctl)
   endforeach()

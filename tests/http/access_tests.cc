@@ -1,5 +1,6 @@
 // What users of a whole node may do over HTTP.
 
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -13,7 +14,6 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "net/client/client.h"
 #include "net/tls/login.h"
 #include "raft/base/error.h"
@@ -196,8 +196,9 @@ TEST_F(HttpAccessTest, AReaderWhoseRightOrKeyIsTakenAwayGetsNothingMore) {
 // So that an operator knows when everybody logs in.
 TEST_F(HttpAccessTest, ClientsWithoutALoginAreCounted) {
   const auto counted = [this](std::uint32_t wanted) {
-    // Connections end a moment later.
+    // A tick closes the node's former client, and connections end a moment later.
     for (int tries = 0; tries < 20'000; ++tries) {
+      app->watch_directory();
       const auto stat = admin->stat();
       if (stat && stat->connections_without_login == wanted) return true;
     }

@@ -148,6 +148,28 @@ TEST_F(KafkaRecords, KafkaClientsReadWhatNativeClientsWrite) {
   }
 }
 
+TEST_F(KafkaRecords, AMovedPartitionIsReadFromItsBeginning) {
+  const Batch batch =
+      batch_with({.timestamp = 77, .key = {}, .value = bytes_in("hot"), .headers = {}});
+  std::uint32_t group = native->describe_stream(kTopic).value().shards.at(0).group.value();
+  for (std::int64_t offset = 0; offset < 2; ++offset) {
+    ASSERT_EQ(produce(batch).base_offset, offset);
+    group = 3 - group;
+    ASSERT_TRUE(native->move_shard(kTopic, ShardNumber(0), GroupId(group)).value().moved);
+  }
+  ASSERT_EQ(produce(batch).base_offset, 2);
+  for (std::int64_t offset = 0; offset < 3; ++offset) {
+    Fetch fetch = fetch_of({offset});
+    fetch.wait_ms = 50'000;
+    const auto fetched = first_of(client->call(fetch));
+    EXPECT_EQ(fetched.watermark, 3);
+    EXPECT_EQ(fetched.start_offset, 0);
+    EXPECT_EQ(parse_batch_header(fetched.records.pieces.at(0).bytes()).value().base_offset, offset);
+  }
+  ASSERT_TRUE(native->trim(kTopic, ShardNumber(0), Offset(1)));
+  EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kOffsetOutOfRange);
+}
+
 TEST_F(KafkaRecords, ARecordWithoutATimeGetsThatOfTheNode) {
   const TimeMs before = wall_ms();
   ASSERT_EQ(produce(batch_with({.timestamp = -1, .key = {}, .value = {}, .headers = {}})).error,

@@ -20,7 +20,9 @@ lignum_test(server_cluster_tests
   SOURCES address_tests.cc age_tests.cc cluster_random_tests.cc user_cluster_tests.cc
   APART clock_tests.cc cluster_tests.cc full_disks_tests.cc leader_spread_tests.cc
     lost_quorum_tests.cc placer_tests.cc stuck_disk_tests.cc
-  LIBRARIES lignum_service lignum_sim lignum_peer LABELS server proof)
+  LIBRARIES lignum_service lignum_client lignum_sim lignum_peer LABELS server proof)
+lignum_test(server_move_tests
+  SOURCES move_tests.cc LIBRARIES lignum_service lignum_client lignum_sim lignum_peer LABELS server)
 lignum_test(server_snapshot_tests
   SOURCES snapshot_tests.cc LIBRARIES lignum_service lignum_sim lignum_peer LABELS server proof)
 lignum_test(server_repair_tests
@@ -31,7 +33,8 @@ lignum_test(server_app_tests
   LIBRARIES lignum_app lignum_backup_edges lignum_client lignum_raw_client
   LABELS server threads)
 lignum_test(server_work_pool_tests
-  SOURCES work_pool_tests.cc LIBRARIES lignum_app LABELS server threads)
+  SOURCES inner_client_tests.cc work_pool_tests.cc
+  LIBRARIES lignum_app lignum_client LABELS server threads)
 lignum_test(server_backup_tests
   SOURCES backup_tests.cc restore_tests.cc
   LIBRARIES lignum_service lignum_sim lignum_peer lignum_restore lignum_backup_edges lignum_app lignum_text
@@ -44,6 +47,7 @@ lignum_test(server_state_tests
   SOURCES
     admission_tests.cc
     append_ages_tests.cc
+    balance_tests.cc
     meta_state_tests.cc
     producer_table_tests.cc
     replica_placement_tests.cc

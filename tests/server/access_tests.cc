@@ -129,12 +129,16 @@ const std::map<Body, Kind>& kinds() {
       {Body::kDrainNode,
        kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_drain_node()->set_node(99); })},
       {Body::kAddGroups, kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},
-      // Nobody in these tests has the right `group`.
+      // Nobody in these tests has the right to this consumer group.
       {Body::kConsumers, kind(Asks::kAdmin,
-                              [](auto& r, auto& name, auto) {
-                                r.mutable_consumers()->set_name(name);
+                              [](auto& r, auto&, auto) {
+                                r.mutable_consumers()->set_name("billing");
                                 r.mutable_consumers()->mutable_forget();
                               })},
+      {Body::kShards,
+       kind(Asks::kAdmin, [](auto& r, auto& name,
+                             auto) { r.mutable_shards()->mutable_move()->set_stream(name); })},
+      {Body::kSection, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_section(); })},
       {Body::kJoin, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_join(); })},
       {Body::kToken, kind(Asks::kToken, [](auto& r, auto&, auto) { r.mutable_token(); })},
       {Body::kReadGroup, kind(Asks::kAdmin, [](auto& r, auto&, auto) { r.mutable_read_group(); })},
@@ -197,8 +201,8 @@ class Access : public testing::NodeTest {
     add_user("reader", {{.right = Right::kRead, .names = "app"}});
     add_user("writer", {{.right = Right::kWrite, .names = "a*"}});
     add_user("manager", {{.right = Right::kManage, .names = "app"}});
-    add_user("stranger",
-             {{.right = Right::kRead, .names = "their-*"}, {.right = Right::kGroup, .names = "*"}});
+    add_user("stranger", {{.right = Right::kRead, .names = "their-*"},
+                          {.right = Right::kGroup, .names = "app"}});
   }
   void fill_disk(bool full) {
     for (const auto& [group, log] : logs) {

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "jepsen/sim/sim_disk.h"
+#include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -30,6 +31,7 @@
 #include "storage/format/file.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
+#include "tests/server/move_test.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
@@ -177,6 +179,76 @@ class LostQuorum {
   SimCluster cluster;
   std::uint64_t stream = 0;
 };
+
+// The third node hears nothing of one group while shard 0 moves, and is the only one that is left.
+class ForgottenMove : public ::testing::Test {
+ protected:
+  void play(bool old_group_forgets, bool catalogue_forgets) {
+    SimCluster& cluster = trial.cluster;
+    for (std::size_t i = 0; i < 3; ++i) cluster.cell(i).groups = 2;
+    ASSERT_TRUE(cluster.start_all());
+    trial.stream = cluster.make_stream(create_request("app"), GroupId(2)).value_or(0);
+    testing::greet(cluster);
+    const ShardKey key{.stream = StreamId(trial.stream), .shard = ShardNumber(0)};
+    const GroupId from = cluster.node(0).host().router().table()->group_of(key).value_or(kData);
+    const GroupId to(3 - from.value());
+    clients.emplace(cluster);
+    ASSERT_EQ(append(from, 3).append().base_offset(), 0U);
+    advance(1);
+    cluster.on_deliver(
+        [=, forgets = old_group_forgets ? from : to](const net::PeerMessage& message) {
+          const bool hidden =
+              message.group == forgets || (catalogue_forgets && message.group == kMetaGroup);
+          return !hidden || (message.to().node != NodeId(3) && message.from().node != NodeId(3));
+        });
+    advance(5);
+    ASSERT_EQ(append(from, 2).append().base_offset(), 3U);
+    ASSERT_TRUE(call(kMetaGroup, testing::move_request("app", 0, to)).shards().move().moved());
+    ASSERT_EQ(append(to, 4).append().base_offset(), 5U);
+    advance(1);
+    trial.kill_all();
+    ASSERT_TRUE(trial.recover_on(2, trial.facts_of({2})));
+    ASSERT_TRUE(cluster.start(2));
+    clients.emplace(cluster);
+  }
+  void advance(int seconds) {
+    if (clients) clients->advance(seconds * std::int64_t{1'000'000});
+  }
+  wire::Response call(GroupId leader_of, wire::Request request, std::vector<std::byte> batch = {}) {
+    if (!clients) return {};
+    return clients
+        ->call(trial.cluster.leader(leader_of).value_or(2), std::move(request), std::move(batch))
+        .response;
+  }
+  wire::Response append(GroupId group, std::uint32_t records) {
+    return call(group, append_request(trial.stream, 0), make_batch(records, std::nullopt));
+  }
+  wire::Response read(std::uint64_t from) {
+    return call(kData, read_request(trial.stream, 0, from));
+  }
+
+  LostQuorum trial{3};
+  std::optional<testing::InnerClients> clients;
+};
+
+TEST_F(ForgottenMove, AGroupThatHasForgottenItsSealTakesNoAppend) {
+  ASSERT_NO_FATAL_FAILURE(play(true, true));
+  // The catalogue has not heard of the new section again yet.
+  EXPECT_THAT(append(kData, 1).failure().message(), HasSubstr("was recovered"));
+  advance(15);
+  EXPECT_EQ(append(kData, 1).append().base_offset(), 9U);
+  EXPECT_EQ(read(0).read().next_offset(), 3U);
+  EXPECT_THAT(read(3).failure().message(), HasSubstr("offsets 3 to 4 were lost"));
+  EXPECT_EQ(read(3).failure().readable_offset(), 5U);
+  EXPECT_EQ(read(5).read().next_offset(), 10U);
+}
+
+TEST_F(ForgottenMove, AGroupThatHasForgottenItsSectionOpensItAgain) {
+  ASSERT_NO_FATAL_FAILURE(play(false, false));
+  advance(15);
+  EXPECT_EQ(append(kData, 1).append().base_offset(), 5U);
+  EXPECT_EQ(read(0).read().next_offset(), 5U);
+}
 
 TEST(LostQuorum, ThreeReplicasLoseTwoAndOneGoesOn) {
   LostQuorum trial(3);

@@ -1,7 +1,5 @@
 // Idempotent producers: what is taken, what is known already, what is refused.
 
-#include "server/shard/producer_table.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -13,6 +11,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/shard/producer_table.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum::server {
@@ -141,7 +140,8 @@ TEST(ProducerTable, TheOneTouchedLongestAgoGoesFirst) {
   ProducerTable table;
   std::uint64_t index = 0;
   const auto touch = [&](std::int64_t id) {
-    return table.record({.id = ProducerId(id)}, batch(0, 0), Index(++index));
+    ++index;
+    return table.record({.id = ProducerId(id)}, batch(0, 0, index), Index(index));
   };
   for (std::size_t id = 0; id < ProducerTable::kSessionsMax; ++id) {
     EXPECT_EQ(touch(static_cast<std::int64_t>(id)), std::nullopt);
@@ -158,7 +158,8 @@ TEST(ProducerTable, KeepsTheHighestIdItForgot) {
   ProducerTable table(2);
   std::uint64_t index = 0;
   const auto touch = [&](std::int64_t id) {
-    return table.record({.id = ProducerId(id)}, batch(0, 0), Index(++index));
+    ++index;
+    return table.record({.id = ProducerId(id)}, batch(0, 0, index), Index(index));
   };
   touch(20);
   touch(9);
@@ -177,7 +178,8 @@ TEST(ProducerTable, ContentIdsEvictNoProducer) {
   ProducerTable table(2);
   std::uint64_t index = 0;
   const auto touch = [&](ProducerId id) {
-    return table.record({.id = id}, batch(0, 0), Index(++index));
+    ++index;
+    return table.record({.id = id}, batch(0, 0, index), Index(index));
   };
   const auto content = [](std::int64_t number) { return ProducerId(kContentIds.value() + number); };
   const auto judge = [&](ProducerId id, std::uint32_t records) {

@@ -7,6 +7,8 @@
 // process. call() puts a request through dispatch() as the RPC server would, and returns the
 // answer once the world has come to rest (nothing when it is still open, as a parked read is).
 
+#include <fmt/format.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -17,7 +19,6 @@
 #include <utility>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/sim/sim_disk.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
@@ -175,6 +176,8 @@ class SimNode {
   }
 
   GroupHost& host() { return *host_; }
+  // As logd does once a second.
+  void balance() { context_->balancer->on_tick(*context_); }
 
   ManualWorld world;
   BootReport report;
@@ -183,15 +186,18 @@ class SimNode {
   bool local = true;
   // Clients have proved that they have the cluster's token.
   bool has_token = false;
+  // See NodeFacts.
+  std::pair<std::uint64_t, std::uint64_t> disk_use{};
 
  private:
   [[nodiscard]] NodeFacts facts() const {
     return {.cluster_id = {},
-            .node_id = 1,
+            .node_id = host_->identity().node.value(),
             .version = "sim",
             .data_directory = place_,
             .uptime_ms = [] { return std::uint64_t{1}; },
             .disk_free_bytes = [] { return std::uint64_t{1} << 40U; },
+            .disk_use = [this] { return disk_use; },
             .resident_bytes = [] { return std::uint64_t{1} << 30U; },
             .cpu_us = [] { return std::int64_t{1}; },
             .connections = [] { return 1U; },

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
@@ -124,7 +125,9 @@ TEST_F(SpaceTest, AShardThatFindsNoneKeepsNoOtherFromBeingDropped) {
   std::optional<Errc> outcome;
   const auto sent = node->host().router().on_group(GroupId(1), [&](DataGroup& group) {
     EXPECT_TRUE(group.shard_status(dropped).has_value());
-    group.reconcile(wanted, StreamId(stream + 1), INT64_MAX, [&outcome](const auto& done) {
+    net::RoutingTable without_streams;
+    without_streams.set_next_stream(StreamId(stream + 1));
+    group.reconcile(wanted, without_streams, INT64_MAX, [&outcome](const auto& done) {
       outcome = done ? Errc{} : done.error().error.code();
     });
   });

@@ -25,6 +25,7 @@ const Names kFormats = {"storage/format/"};
 // What of net/ is pure and known to the state machines.
 const Names kPureNet = {"net/routing/",
                         "net/proto/",
+                        "net/client/call.",
                         "net/tls/login",
                         "net/peer/peer_message",
                         "net/peer/snapshot_messages",

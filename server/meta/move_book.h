@@ -1,0 +1,88 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::schema {
+class MetaCommand;
+class StreamRecord;
+}  // namespace lignum::schema
+
+namespace lignum::server {
+
+// Payloads of kCommand entries of group 0; see net/proto/commands.proto. The plan is for the
+// section after the newest one of `stream`.
+[[nodiscard]] Payload encode_plan_move(const net::StreamRoute& stream, ShardNumber shard,
+                                       GroupId to, std::string_view reason);
+[[nodiscard]] Payload encode_note_section(ShardKey shard, const net::Section& section);
+[[nodiscard]] Payload encode_forget_section(ShardKey shard, std::uint32_t number);
+[[nodiscard]] Payload encode_balance(bool on);
+// True for a NoteSection or ForgetSection, which data groups send.
+[[nodiscard]] bool is_section_report(Bytes payload);
+
+// Fails with a sentence for the user if the shard cannot move to one of the data groups `groups`.
+[[nodiscard]] Result<void> check_move(const net::StreamRoute& stream, ShardNumber shard, GroupId to,
+                                      std::span<const GroupId> groups);
+
+// StreamRoute::moved as a part of the stream's pair. kCorrupt if it does not fit `stream`.
+void encode_moved(const net::StreamRoute& stream, schema::StreamRecord& record);
+[[nodiscard]] Result<void> decode_moved(const schema::StreamRecord& record,
+                                        net::StreamRoute& stream);
+
+// The part of group 0's state machine about moves: it changes the plans and sections of streams,
+// and keeps the last moves and the switch of the balance.
+//
+// Owned by MetaState. The data groups know the truth, and this only follows them. Every command
+// names its section, so one that comes late or twice has no effect. Pair: "m" -> BalanceRecord.
+class MoveBook {
+ public:
+  static constexpr std::string_view kKey = "m";
+  static constexpr std::size_t kMovesKept = 100;
+
+  struct Move {
+    std::string stream;
+    ShardNumber shard;
+    GroupId from;
+    GroupId to;
+    TimeUs time = 0;
+    std::string reason;
+  };
+
+  // Carries out one of the commands above. Returns the stream that it has changed, if any.
+  [[nodiscard]] Result<std::optional<StreamId>> apply(const schema::MetaCommand& command,
+                                                      TimeUs now,
+                                                      std::map<StreamId, net::StreamRoute>& streams,
+                                                      std::span<const GroupId> groups);
+
+  [[nodiscard]] bool balance_on() const { return !off_; }
+  // The oldest first.
+  [[nodiscard]] const std::deque<Move>& moves() const { return moves_; }
+
+  // The value of the pair. Empty while there is nothing to store, which older versions expect.
+  [[nodiscard]] std::optional<std::string> record() const;
+  [[nodiscard]] Result<void> restore(std::string_view value);
+  // True if the pair has changed since the last call.
+  [[nodiscard]] bool take_changed();
+
+ private:
+  // False if nothing has changed.
+  bool note(net::StreamRoute& stream, ShardNumber shard, net::Section section, TimeUs now);
+
+  bool off_ = false;
+  std::deque<Move> moves_;
+  bool changed_ = false;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,270 @@
+#include "server/service/balancer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <expected>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/proto/moves.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/types.h"
+#include "server/base/ports.h"
+#include "server/group/meta_group.h"
+#include "server/group/placer.h"
+#include "server/group/requests.h"
+#include "server/meta/cluster_map.h"
+#include "server/meta/move_book.h"
+#include "server/meta/placement.h"
+#include "server/meta/shard_balance.h"
+#include "server/service/dispatch.h"
+#include "server/service/loads.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::int64_t kProposeUs = 10'000'000;
+// With the moves that are done, they fit into a reply.
+constexpr std::size_t kStepsShownMax = 300;
+
+void propose_move(MetaGroup& meta, const net::StreamRoute& stream, ShardNumber shard, GroupId to,
+                  const std::string& reason, const Now& now) {
+  // If it fails, the next tick decides again.
+  meta.change_moves(encode_plan_move(stream, shard, to, reason), now.monotonic_us + kProposeUs,
+                    [](const std::expected<Done, Refusal>& /*outcome*/) {});
+}
+
+double fill_of(const wire::NodeLoad& node) {
+  if (node.disk_bytes() == 0) return 0;
+  return static_cast<double>(node.disk_used_bytes()) / static_cast<double>(node.disk_bytes());
+}
+
+DiskUse disks_of(const ClusterLoad& load, bool relieves) {
+  DiskUse disks{.nodes = {}, .group_bytes = {}, .relieves = relieves};
+  for (const wire::NodeLoad& node : load.nodes) {
+    std::uint64_t other = node.disk_used_bytes();
+    for (const wire::ReplicaLoad& replica : node.replicas()) {
+      std::uint64_t& largest = disks.group_bytes[GroupId(replica.group())];
+      largest = std::max(largest, replica.disk_bytes());
+      other -= std::min(other, replica.disk_bytes());
+    }
+    const NodeId id(node.node());
+    disks.nodes[id] = {.node = id, .disk_bytes = node.disk_bytes(), .other_bytes = other};
+  }
+  return disks;
+}
+
+bool may_move(const net::RoutingTable& table, ShardKey shard, TimeUs now) {
+  const net::StreamRoute* const stream = table.find(shard);
+  if (stream == nullptr) return false;
+  const std::vector<net::Section> sections = stream->sections(shard.shard);
+  if (!check_move(*stream, shard.shard, sections.back().group, table.groups())) return false;
+  return sections.back().number == 0 ||
+         now - sections.back().listed >= Balancer::kStayUs << (sections.size() - 1);
+}
+
+std::string rate_text(double load) { return human_bytes(static_cast<std::uint64_t>(load)) + "/s"; }
+
+std::string span_text(int measurements) {
+  return human_duration(std::chrono::milliseconds(measurements * Balancer::kMeasureUs / 1000));
+}
+
+void add_disk_remarks(const ClusterLoad& load, bool on, wire::BalanceState& state) {
+  for (const wire::NodeLoad& node : load.nodes) {
+    const double fill = fill_of(node);
+    if (fill <= Balancer::kDiskFillMost) continue;
+    state.add_remarks(fmt::format(
+        "the disk of node {} is {:.0f} % full: its groups take no shards{}", node.node(),
+        100 * fill,
+        on && fill > kDiskHigh ? ", and its replicas move to other nodes that have room" : ""));
+  }
+}
+
+}  // namespace
+
+void Balancer::on_tick(const ServiceContext& context) {
+  context.router.on_meta([this, &context](MetaGroup& meta) { tick(context, meta); });
+}
+
+void Balancer::tick(const ServiceContext& context, MetaGroup& meta) {
+  meta.placer().expect_disks();
+  const Term term = meta.replica().admitting() ? meta.replica().core().term() : Term();
+  if (term != known_.term) known_ = {.term = term};
+  if (term == Term()) return;
+  const Now now = context.router.now();
+  const auto table = context.router.table();
+  if (now.monotonic_us >= known_.next_measure) {
+    // Ticks may come a little early.
+    known_.next_measure = now.monotonic_us + kMeasureUs - kMeasureUs / 20;
+    measure_cluster(context, {}, [this, &context, term](ClusterLoad load) {
+      context.router.on_meta([this, term, load = std::move(load)](MetaGroup& leader) {
+        if (term == known_.term) note(load, leader);
+      });
+    });
+  }
+  if (now.monotonic_us < known_.next_move) return;
+  known_.next_move = known_.next_measure;
+  const bool planned = look_at_plans(*table, now, meta);
+  if (!meta.moves().balance_on() || !obstacles(*table).empty()) return;
+  const auto& done = meta.moves().moves();
+  if (planned || (!done.empty() && std::abs(now.wall_us - done.back().time) < kPauseUs * 3 / 4)) {
+    known_.next_move = now.monotonic_us;
+    return;
+  }
+  const std::vector<BalanceStep> steps = plan(*table, now.wall_us, 1);
+  known_.under_way = !steps.empty();
+  if (steps.empty()) return;
+  const BalanceStep& step = steps.front();
+  propose_move(meta, *table->find(step.shard), step.shard.shard, step.to, step.reason, now);
+  known_.next_move = now.monotonic_us + kPauseUs * 3 / 4;
+}
+
+bool Balancer::look_at_plans(const net::RoutingTable& table, const Now& now, MetaGroup& meta) {
+  bool planned = false;
+  for (const net::StreamRoute* const stream : table.streams()) {
+    for (const auto& [shard, moved] : stream->moved) {
+      if (!moved.plan) continue;
+      planned = true;
+      if (std::abs(now.wall_us - moved.plan->since) < kPlanUs) continue;
+      propose_move(meta, *stream, shard, moved.sections.back().group, {}, now);
+    }
+  }
+  return planned;
+}
+
+void Balancer::note(const ClusterLoad& load, MetaGroup& meta) {
+  meta.placer().set_disks(disks_of(load, meta.moves().balance_on() && load.missing.empty()));
+  if (load.missing.empty()) average(load);
+  known_.last = load;
+  known_.next_move = 0;
+}
+
+void Balancer::average(const ClusterLoad& load) {
+  const double kept = std::exp2(-static_cast<double>(kMeasureUs) / kHalfLifeUs);
+  for (auto& [shard, sum] : known_.shards) sum *= kept;
+  for (auto& [group, sum] : known_.others) sum *= kept;
+  known_.weight = known_.weight * kept + 1;
+  // Less than a byte in each second.
+  std::erase_if(known_.shards, [this](const auto& each) { return each.second < known_.weight; });
+  for (const auto& [shard, rate] : load.shards()) known_.shards[shard] += load_of(rate);
+  for (const wire::NodeLoad& node : load.nodes) {
+    for (const wire::ReplicaLoad& replica : node.replicas()) {
+      known_.others[GroupId(replica.group())] += load_of(replica.others());
+    }
+  }
+  known_.measurements = std::min(known_.measurements + 1, kMeasurementsLeast);
+}
+
+std::vector<std::string> Balancer::obstacles(const net::RoutingTable& table) const {
+  std::vector<std::string> found = known_.last.missing;
+  if (!found.empty()) return found;
+  if (const auto all = check_understood(table.nodes(), net::kMovesCommandVersion); !all) {
+    found.push_back(all.error().message());
+  } else if (known_.measurements < kMeasurementsLeast) {
+    found.push_back(fmt::format("it has measured the load for {} of {}",
+                                span_text(known_.measurements), span_text(kMeasurementsLeast)));
+  }
+  return found;
+}
+
+std::vector<GroupWeight> Balancer::group_weights(const net::RoutingTable& table) const {
+  std::set<GroupId> ready;
+  std::set<GroupId> cramped;
+  for (const wire::NodeLoad& node : known_.last.nodes) {
+    for (const wire::ReplicaLoad& replica : node.replicas()) {
+      if (replica.leads() && !replica.copying()) ready.emplace(replica.group());
+      if (fill_of(node) > kDiskFillMost) cramped.emplace(replica.group());
+    }
+  }
+  std::map<GroupId, double> sums = known_.others;
+  for (const auto& [shard, sum] : known_.shards) {
+    if (const auto group = table.group_of(shard)) sums[*group] += sum;
+  }
+  std::vector<GroupWeight> groups;
+  groups.reserve(table.groups().size());
+  for (const GroupId group : table.groups()) {
+    groups.push_back({.group = group,
+                      .load = sums[group] / std::max(1.0, known_.weight),
+                      .may_give = ready.contains(group),
+                      .may_take = ready.contains(group) && !cramped.contains(group)});
+  }
+  return groups;
+}
+
+std::vector<BalanceStep> Balancer::plan(const net::RoutingTable& table, TimeUs now,
+                                        std::size_t steps_max) const {
+  std::vector<ShardWeight> movable;
+  for (const auto& [shard, sum] : known_.shards) {
+    const auto group = table.group_of(shard);
+    if (!group || !may_move(table, shard, now)) continue;
+    movable.push_back({.shard = shard, .group = *group, .load = sum / known_.weight});
+  }
+  return plan_balance(group_weights(table), movable, known_.under_way, steps_max);
+}
+
+std::string Balancer::why_no_move(const net::RoutingTable& table) const {
+  const std::vector<GroupWeight> groups = group_weights(table);
+  if (groups.size() < 2) return "there is only one group; 'logctl groups add' adds more";
+  double sum = 0;
+  for (const GroupWeight& group : groups) sum += group.load;
+  const auto [idlest, busiest] = std::ranges::minmax(groups, {}, &GroupWeight::load);
+  if (busiest.load < kLoadLeast) {
+    return fmt::format(
+        "nothing needs to move: no group has a load above {}, and shards move from {} on",
+        rate_text(busiest.load), rate_text(kLoadLeast));
+  }
+  const double mean = sum / static_cast<double>(groups.size());
+  const std::string spread = fmt::format(
+      "group {} takes {:.1f} times the average load, and group {} {:.1f} times",
+      busiest.group.value(), busiest.load / mean, idlest.group.value(), idlest.load / mean);
+  if (is_even(groups)) return "nothing needs to move: " + spread;
+  const auto waits = std::ranges::find(groups, false, &GroupWeight::may_give);
+  if (waits != groups.end()) {
+    return fmt::format("{}; but group {} has no leader yet, or a replica of it is being copied",
+                       spread, waits->group.value());
+  }
+  return spread + "; but no move would help: the busy shards are too large, or have moved lately";
+}
+
+wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaGroup& meta) const {
+  const auto table = context.router.table();
+  wire::BalanceState state;
+  state.set_on(meta.moves().balance_on());
+  const std::vector<std::string> waits = obstacles(*table);
+  state.set_acts(state.on() && waits.empty());
+  for (const std::string& why : waits) state.add_remarks("no shard moves yet: " + why);
+  for (const MoveBook::Move& move : meta.moves().moves()) {
+    wire::BalanceMove& out = *state.add_done();
+    out.set_stream(move.stream);
+    out.set_shard(move.shard.value());
+    out.set_from(move.from.value());
+    out.set_to(move.to.value());
+    out.set_reason(move.reason);
+    out.set_time_us(move.time);
+  }
+  for (const BalanceStep& step : plan(*table, context.router.now().wall_us, kStepsShownMax)) {
+    wire::BalanceMove& out = *state.add_next();
+    out.set_stream(table->find(step.shard)->name);
+    out.set_shard(step.shard.shard.value());
+    out.set_from(step.from.value());
+    out.set_to(step.to.value());
+    out.set_reason(step.reason);
+  }
+  if (state.next().empty() && waits.empty()) state.add_remarks(why_no_move(*table));
+  add_disk_remarks(known_.last, state.on(), state);
+  return state;
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,374 @@
+#include "server/service/sections.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/group/group.h"
+#include "server/group/group_seat.h"
+#include "server/router.h"
+#include "server/service/call.h"
+#include "server/service/services.h"
+
+namespace lignum::server {
+
+namespace {
+
+// How long this node's replica may take, and then the leader.
+constexpr std::int64_t kLocalUs = 1'000'000;
+constexpr std::int64_t kRelayUs = 5'000'000;
+
+template <class Body>
+ShardKey key_of(const Body& body) {
+  return {.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
+}
+
+ShardKey key_of(const wire::Request& request) {
+  if (request.has_read()) return key_of(request.read());
+  return request.has_trim() ? key_of(request.trim()) : key_of(request.offsets());
+}
+
+void set_shard(wire::Request& request, ShardKey key) {
+  const std::uint32_t number = key.shard.value();
+  if (request.has_read()) return request.mutable_read()->set_shard(number);
+  if (request.has_trim()) return request.mutable_trim()->set_shard(number);
+  request.mutable_offsets()->set_shard(number);
+}
+
+void serve_here(const Router& router, GroupId group, const wire::Request& request,
+                std::int64_t deadline, Respond respond) {
+  if (request.has_read()) {
+    return serve_read(router, group, request.read(), deadline, std::move(respond));
+  }
+  if (request.has_trim()) {
+    return serve_trim(router, group, request.trim(), deadline, std::move(respond));
+  }
+  serve_offsets(router, group, request.offsets(), deadline, std::move(respond));
+}
+
+Errc code_of(const Answer& answer) { return static_cast<Errc>(answer.response.failure().code()); }
+
+// As if this node's own replica had given it.
+Answer answer_of(net::CallResult result, GroupId group) {
+  if (result.error && (!result.response.has_failure() || result.error->may_retry())) {
+    return failure(
+        Error(Errc::kUnavailable,
+              fmt::format("group {}, which has records of this shard, does not answer: {}",
+                          group.value(), result.error->message())));
+  }
+  Answer answer{.response = std::move(result.response), .payload = {}};
+  std::size_t at = 0;
+  for (const wire::BatchInfo& batch : answer.response.read().batches()) {
+    if (batch.bytes() > result.payload.size() - at) {
+      return failure(Error(Errc::kProtocol, "the reply of another node lacks batches"));
+    }
+    answer.payload.push_back(result.payload.slice(at, batch.bytes()));
+    at += batch.bytes();
+  }
+  if (at < result.payload.size()) {
+    answer.payload.push_back(result.payload.slice(at, result.payload.size() - at));
+  }
+  return answer;
+}
+
+// One request for a shard that has moved. Its steps run one after the other, on any thread.
+class Walk : public std::enable_shared_from_this<Walk> {
+ public:
+  Walk(const Router& router, std::vector<net::Section> sections, Call call, Respond respond)
+      : router_(router),
+        shard_(key_of(call.request)),
+        sections_(std::move(sections)),
+        request_(std::move(call.request)),
+        deadline_(call.deadline_monotonic_us),
+        respond_(std::move(respond)) {}
+
+  void begin() {
+    if (request_.has_read()) return read();
+    if (request_.has_trim()) return trim();
+    ask_end(request_, [this](Answer end) {
+      of_newest_ = end.response.offsets();
+      answer_ = std::move(end);
+      // A section is trimmed only after the older ones.
+      const bool all_deleted = of_newest_.start_offset() > newest().first.value();
+      add_offsets(all_deleted ? sections_.size() - 1 : 0);
+    });
+  }
+
+ private:
+  using Then = std::function<void(Answer)>;
+  using IsEnough = std::function<bool(const wire::Response&)>;
+
+  [[nodiscard]] const net::Section& newest() const { return sections_.back(); }
+
+  // Asks this node's replica, and the leader if that fails or is behind.
+  void ask(const net::Section& section, wire::Request request, IsEnough is_enough, Then then) {
+    set_shard(request, net::stored_key(shard_, section.number));
+    request.set_group(section.group.value());
+    const std::int64_t by = std::min(deadline_, router_.now().monotonic_us + kLocalUs);
+    serve_here(router_, section.group, request, by,
+               [self = shared_from_this(), request, is_enough = std::move(is_enough),
+                then = std::move(then)](Answer local) mutable {
+                 const bool good = local.response.has_failure() ? code_of(local) == Errc::kTrimmed
+                                                                : is_enough(local.response);
+                 if (good) return then(std::move(local));
+                 self->relay(std::move(request), std::move(then));
+               });
+  }
+
+  void relay(wire::Request request, Then then) {
+    const GroupId group(request.group());
+    if (request.has_read()) request.mutable_read()->set_linearizable(true);
+    if (request.has_offsets()) request.mutable_offsets()->set_linearizable(true);
+    net::Call call;
+    call.request = std::move(request);
+    call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
+      then(answer_of(std::move(result), group));
+    };
+    router_.ask(std::move(call),
+                std::clamp<std::int64_t>(deadline_ - router_.now().monotonic_us, 1, kRelayUs));
+  }
+
+  // Asks the newest section for its offsets. Replies at once if that fails.
+  void ask_end(const wire::Request& request, Then then) {
+    ask(
+        newest(), request, [](const wire::Response&) { return true; },
+        [this, then = std::move(then)](Answer end) {
+          if (end.response.has_failure()) return respond_(std::move(end));
+          if (!end.response.offsets().sealed()) return then(std::move(end));
+          respond_(failure(Error(Errc::kUnavailable, "the shard has just moved; retry")));
+        });
+  }
+
+  [[nodiscard]] wire::Request confirmed_end() const {
+    wire::Request request;
+    request.mutable_offsets()->set_stream(shard_.stream.value());
+    request.mutable_offsets()->set_linearizable(true);
+    return request;
+  }
+
+  // The offset lies in an older section.
+  void read() {
+    if (!request_.read().linearizable()) return read_below(newest().first.value());
+    ask_end(confirmed_end(),
+            [this](const Answer& end) { read_below(end.response.offsets().watermark()); });
+  }
+
+  void read_below(std::uint64_t watermark) {
+    const std::uint64_t from = request_.read().from_offset();
+    const auto after = std::ranges::upper_bound(sections_, Offset(from), {}, &net::Section::first);
+    const net::Section section = after == sections_.begin() ? *after : *(after - 1);
+    // These records exist, so there is nothing to wait for.
+    request_.mutable_read()->set_wait_ms(0);
+    ask(
+        section, request_,
+        [from](const wire::Response& reply) { return reply.read().next_offset() > from; },
+        [this, section, watermark](Answer answer) {
+          if (answer.response.has_read()) answer.response.mutable_read()->set_watermark(watermark);
+          if (answer.response.failure().has_next_offset()) {
+            answer.response.mutable_failure()->set_next_offset(watermark);
+          }
+          respond_(for_shard(router_, shard_, section, std::move(answer)));
+        });
+  }
+
+  // Completes the answer of the newest section by the older ones from `index` on. It asks only
+  // those that matter.
+  void add_offsets(std::size_t index) {
+    const wire::OffsetsRequest& wanted = request_.offsets();
+    for (; index + 1 < sections_.size(); ++index) {
+      const net::Section& next = sections_[index + 1];
+      const bool may_have = wanted.has_at_us() ? wanted.at_us() <= next.after
+                                               : wanted.has_from_offset() &&
+                                                     wanted.from_offset() < next.first.value();
+      if (!has_start_ || (may_have && !has_offset_) || wanted.with_bytes()) break;
+    }
+    if (index + 1 >= sections_.size()) return respond_(std::move(answer_));
+    // A replica that has not applied the seal may lack the record that is looked for.
+    ask(
+        sections_[index], request_,
+        [](const wire::Response& reply) { return reply.offsets().sealed(); },
+        [this, index](Answer older) {
+          if (older.response.has_failure()) return respond_(std::move(older));
+          merge(sections_[index], older.response.offsets());
+          add_offsets(index + 1);
+        });
+  }
+
+  void merge(const net::Section& section, const wire::OffsetsReply& older) {
+    wire::OffsetsReply& all = *answer_.response.mutable_offsets();
+    // It is trimmed, so what the sections before it have said is out of date.
+    if (older.start_offset() > section.first.value()) {
+      all = of_newest_;
+      has_start_ = has_offset_ = false;
+    }
+    all.set_bytes(all.bytes() + older.bytes());
+    if (older.start_offset() < older.watermark() && !std::exchange(has_start_, true)) {
+      all.set_start_offset(older.start_offset());
+    }
+    if (!older.has_offset() || std::exchange(has_offset_, true)) return;
+    all.set_offset(older.offset());
+    all.clear_offset_time_us();
+    if (older.has_offset_time_us()) all.set_offset_time_us(older.offset_time_us());
+  }
+
+  void trim() {
+    ask_end(confirmed_end(), [this](const Answer& end) {
+      const std::uint64_t before = request_.trim().before_offset();
+      const std::uint64_t watermark = end.response.offsets().watermark();
+      if (before <= watermark) return trim_from(0);
+      Answer refused = failure(Error(
+          Errc::kOffsetOutOfRange,
+          fmt::format("offset {} is above the end, {}: nothing was trimmed", before, watermark)));
+      refused.response.mutable_failure()->set_start_offset(sections_.front().first.value());
+      refused.response.mutable_failure()->set_next_offset(watermark);
+      respond_(std::move(refused));
+    });
+  }
+
+  // The oldest first, so that there is never a hole.
+  void trim_from(std::size_t index) {
+    const std::uint64_t before = request_.trim().before_offset();
+    const bool is_newest = index + 1 == sections_.size();
+    const std::uint64_t end = is_newest ? UINT64_MAX : sections_[index + 1].first.value();
+    wire::Request request = request_;
+    request.mutable_trim()->set_before_offset(std::min(before, end));
+    ask(
+        sections_[index], std::move(request), [](const wire::Response&) { return true; },
+        [this, index, before, end](Answer answer) {
+          if (answer.response.has_failure()) {
+            return respond_(
+                failure(Error(Errc::kUnknownOutcome, "the shard may be trimmed in part: " +
+                                                         answer.response.failure().message())));
+          }
+          // If this one is empty, the start lies in a later one.
+          if (std::max(before, answer.response.trim().start_offset()) >= end)
+            return trim_from(index + 1);
+          respond_(std::move(answer));
+        });
+  }
+
+  const Router& router_;
+  const ShardKey shard_;
+  const std::vector<net::Section> sections_;
+  wire::Request request_;
+  const std::int64_t deadline_;
+  Respond respond_;
+  // Of an offsets request: the answer so far, and what an older section has contributed.
+  Answer answer_;
+  wire::OffsetsReply of_newest_;
+  bool has_start_ = false;
+  bool has_offset_ = false;
+};
+
+std::optional<NodeId> leader_or_holder(const Router& router, GroupId group) {
+  const GroupSeat* const seat = router.seat(group);
+  if (seat == nullptr) return router.other_holder(group);
+  return seat->group() == nullptr ? std::nullopt : seat->group()->leader();
+}
+
+// The sections of a shard if it has moved, else none.
+std::vector<net::Section> sections_if_moved(const Router& router, ShardKey shard) {
+  const auto table = router.table();
+  const net::StreamRoute* const stream = table->find(shard);
+  if (stream == nullptr || router.newest_section(*stream, shard.shard).number == 0) return {};
+  return router.sections(*stream, shard.shard);
+}
+
+}  // namespace
+
+Answer for_shard(const Router& router, ShardKey shard, const net::Section& section, Answer answer) {
+  // The new group may not have opened it yet.
+  const bool opens =
+      section.number > 0 && section.listed == 0 && code_of(answer) == Errc::kUnavailable;
+  const bool redirects = code_of(answer) == Errc::kNotLeader || opens;
+  if (section.number == 0 && !redirects) return answer;
+  const auto table = router.table();
+  const net::StreamRoute* const stream = table->find(shard);
+  if (stream == nullptr) return answer;
+  // While nothing of this section is deleted, older ones may have records.
+  const std::uint64_t kept = std::min(stream->oldest(shard.shard).first, section.first).value();
+  wire::Response& response = answer.response;
+  if (response.has_read() && response.read().start_offset() == section.first.value()) {
+    response.mutable_read()->set_start_offset(kept);
+  }
+  if (response.failure().has_start_offset() && code_of(answer) != Errc::kTrimmed &&
+      response.failure().start_offset() == section.first.value()) {
+    response.mutable_failure()->set_start_offset(kept);
+  }
+  if (!redirects) return answer;
+  const net::Section newest = router.newest_section(*stream, shard.shard);
+  wire::Failure& refusal = *response.mutable_failure();
+  refusal.set_group(newest.group.value());
+  // With kNotLeader, older clients would take the leader for that of the group that they know.
+  if (newest.number > 0) refusal.set_code(static_cast<std::uint32_t>(Errc::kNotFound));
+  if (newest.number == section.number && !opens) return answer;
+  refusal.set_message(fmt::format("the shard continues in group {}{}", newest.group.value(),
+                                  opens ? ": " + refusal.message() : ""));
+  refusal.clear_leader_node();
+  if (const auto leader = leader_or_holder(router, newest.group)) {
+    refusal.set_leader_node(leader->value());
+  }
+  return answer;
+}
+
+void serve_in_sections(const Router& router, Call call, Respond respond) {
+  wire::Request& request = call.request;
+  const std::int64_t deadline = call.deadline_monotonic_us;
+  if (request.has_group()) {
+    return serve_here(router, GroupId(request.group()), request, deadline, std::move(respond));
+  }
+  const ShardKey shard = key_of(request);
+  const auto table = router.table();
+  const auto stream = find_stream(router, *table, shard);
+  if (!stream) return respond(failure(stream.error()));
+  const net::Section newest = router.newest_section(**stream, shard.shard);
+  if (request.has_read() && request.read().from_offset() >= newest.first.value()) {
+    set_shard(request, net::stored_key(shard, newest.number));
+    return serve_here(router, newest.group, request, deadline,
+                      [&router, shard, newest, confirmed = request.read().linearizable(),
+                       respond = std::move(respond)](Answer answer) mutable {
+                        // The end of a section that was sealed meanwhile is not the end of the
+                        // shard.
+                        const auto now = confirmed ? sections_if_moved(router, shard)
+                                                   : std::vector<net::Section>();
+                        if (!now.empty() && now.back().number > newest.number) {
+                          answer = failure(Error(Errc::kNotLeader, "the shard has moved"));
+                        }
+                        respond(for_shard(router, shard, newest, std::move(answer)));
+                      });
+  }
+  if (newest.number > 0) {
+    return std::make_shared<Walk>(router, router.sections(**stream, shard.shard), std::move(call),
+                                  std::move(respond))
+        ->begin();
+  }
+  serve_here(router, newest.group, request, deadline,
+             [&router, shard, call, respond = std::move(respond)](Answer answer) mutable {
+               const bool sealed = answer.response.offsets().sealed();
+               if (!sealed && !answer.response.has_failure()) return respond(std::move(answer));
+               // It may have moved meanwhile.
+               if (auto sections = sections_if_moved(router, shard); !sections.empty()) {
+                 return std::make_shared<Walk>(router, std::move(sections), std::move(call),
+                                               std::move(respond))
+                     ->begin();
+               }
+               respond(sealed
+                           ? failure(Error(Errc::kUnavailable, "the shard has just moved; retry"))
+                           : std::move(answer));
+             });
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,345 @@
+// The services about the load of shards, and their moves.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/moves.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/base/waiters.h"
+#include "server/group/data_group.h"
+#include "server/group/meta_group.h"
+#include "server/group/requests.h"
+#include "server/meta/cluster_map.h"
+#include "server/meta/move_book.h"
+#include "server/router.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/loads.h"
+#include "server/service/rights.h"
+#include "server/service/services.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Of the shards in a reply, whose header has 256 KiB.
+constexpr std::size_t kListBytesMax = std::size_t{200} << 10;
+constexpr std::int64_t kOfferLimitUs = 3'000'000;
+// A client that waits for a move gets its answer so long before its deadline.
+constexpr std::int64_t kBeforeDeadlineUs = 200'000;
+
+Error no_stream(const std::string& name) {
+  return {Errc::kNotFound, fmt::format("stream '{}' does not exist", name)};
+}
+
+void describe_shard(const net::StreamRoute& stream, ShardNumber shard,
+                    const std::map<GroupId, NodeId>& leaders, wire::ShardLoad& out) {
+  out.set_stream(stream.id.value());
+  out.set_shard(shard.value());
+  std::vector<net::Section> sections = stream.sections(shard);
+  out.set_group(sections.back().group.value());
+  const auto leader = leaders.find(sections.back().group);
+  if (leader != leaders.end()) out.set_leader(leader->second.value());
+  sections.pop_back();
+  for (const net::Section& older : sections) out.add_older_groups(older.group.value());
+  if (const net::PlannedMove* const plan = stream.plan(shard))
+    out.set_planned_group(plan->to.value());
+}
+
+Answer list_shards(const net::RoutingTable& table, const ClusterLoad& load, const std::string& name,
+                   const StreamFilter& visible) {
+  const net::StreamRoute* const named = table.find(name);
+  if (!name.empty() && named == nullptr) return failure(no_stream(name));
+  std::map<ShardKey, wire::AppendRate> rates = load.shards();
+  for (std::uint32_t number = 0; named != nullptr && number < named->shards.size(); ++number) {
+    rates.try_emplace({.stream = named->id, .shard = ShardNumber(number)});
+  }
+  std::vector<std::pair<ShardKey, wire::AppendRate>> rows(rates.begin(), rates.end());
+  std::ranges::sort(rows, {}, [](const auto& row) {
+    return std::pair(-static_cast<double>(row.second.bytes()), row.first);
+  });
+  Answer answer;
+  wire::ShardsReply& reply = *answer.response.mutable_shards();
+  const std::map<GroupId, NodeId> leaders = load.leaders();
+  std::size_t bytes = 0;
+  for (const auto& [key, rate] : rows) {
+    const net::StreamRoute* const stream = table.find(key);
+    if (stream == nullptr || (named != nullptr && stream != named) || !visible(stream->name))
+      continue;
+    reply.set_more(bytes >= kListBytesMax);
+    if (reply.more()) break;
+    wire::ShardLoad& out = *reply.add_shards();
+    describe_shard(*stream, key.shard, leaders, out);
+    *out.mutable_rate() = rate;
+    if (named == nullptr) out.set_name(stream->name);
+    bytes += out.ByteSizeLong();
+  }
+  for (const wire::NodeLoad& node : load.nodes) {
+    if (std::ranges::any_of(node.replicas(), &wire::ReplicaLoad::has_others)) reply.set_more(true);
+  }
+  for (const std::string& missing : load.missing) reply.add_missing(missing);
+  return answer;
+}
+
+// Calls `use` on the meta group's lane, once the catalogue here is current.
+void with_catalogue(const Router& router, std::int64_t deadline, Respond respond,
+                    std::move_only_function<void(MetaGroup&, Respond)> use) {
+  router.on_meta(
+      [deadline, respond = std::move(respond), use = std::move(use)](MetaGroup& meta) mutable {
+        meta.when_current(deadline, [&meta, respond = std::move(respond),
+                                     use = std::move(use)](const Result<void>& current) mutable {
+          if (!current) return respond(failure(current.error()));
+          use(meta, std::move(respond));
+        });
+      });
+}
+
+void serve_load(const ServiceContext& context, const Call& call, Respond respond) {
+  const std::string& name = call.request.shards().load().stream();
+  auto measure = [&context, name, caller = call.caller](Respond back) {
+    measure_cluster(context, name,
+                    [&context, name, caller,
+                     back = std::make_shared<Respond>(std::move(back))](const ClusterLoad& load) {
+                      (*back)(list_shards(*context.router.table(), load, name,
+                                          visible_streams(context.router, context.access, caller)));
+                    });
+  };
+  // That a stream does not exist may only be said by a catalogue that is not behind.
+  if (name.empty() || context.router.table()->find(name) != nullptr)
+    return measure(std::move(respond));
+  with_catalogue(context.router, call.deadline_monotonic_us, std::move(respond),
+                 [measure = std::move(measure)](MetaGroup& /*meta*/, Respond back) {
+                   measure(std::move(back));
+                 });
+}
+
+Answer not_leader(MetaGroup& meta) {
+  return failure(
+      Refusal{.error = meta.replica().refusal(), .leader = meta.replica().other_leader()});
+}
+
+// A move by hand, on the leader of group 0. It first asks both groups, so that the user learns at
+// once what is in the way. Then it plans the move and waits for its section.
+class Move : public std::enable_shared_from_this<Move> {
+ public:
+  Move(const Router& router, const Call& call, Respond respond)
+      : router_(router),
+        wish_(call.request.shards().move()),
+        to_(wish_.group()),
+        deadline_(call.deadline_monotonic_us),
+        respond_(std::move(respond)) {}
+
+  void begin(MetaGroup& meta) {
+    if (!meta.replica().admitting()) return respond_(not_leader(meta));
+    table_ = router_.table();
+    stream_ = table_->find(wish_.stream());
+    if (const auto checked = check(); !checked) return respond_(failure(checked.error()));
+    from_ = stream_->newest(shard());
+    const net::PlannedMove* const planned = stream_->plan(shard());
+    if (from_.group == to_ && planned == nullptr) return reply(from_, false);
+    if (from_.group == to_) return plan(meta);
+    if (planned != nullptr && planned->to == to_) return wait(meta);
+    wire::Request request;
+    request.mutable_offsets()->set_stream(stream_->id.value());
+    request.mutable_offsets()->set_shard(
+        net::stored_key({.stream = stream_->id, .shard = shard()}, from_.number).shard.value());
+    ask(from_.group, std::move(request),
+        [this](const wire::Response& end) { offer(end.offsets()); });
+  }
+
+ private:
+  [[nodiscard]] ShardNumber shard() const { return ShardNumber(wish_.shard()); }
+
+  [[nodiscard]] Result<void> check() const {
+    if (stream_ == nullptr) return std::unexpected(no_stream(wish_.stream()));
+    if (wish_.shard() >= stream_->shards.size()) {
+      return fail(Errc::kNotFound, fmt::format("stream '{}' has the shards 0 to {}", stream_->name,
+                                               stream_->shards.size() - 1));
+    }
+    TRY(check_understood(table_->nodes(), net::kMovesCommandVersion));
+    if (stream_->newest(shard()).group == to_) return {};
+    return check_move(*stream_, shard(), to_, table_->groups());
+  }
+
+  void ask(GroupId group, wire::Request request, std::function<void(const wire::Response&)> then) {
+    net::Call call;
+    call.request = std::move(request);
+    call.request.set_group(group.value());
+    call.done = [self = shared_from_this(), group,
+                 then = std::move(then)](const net::CallResult& result) {
+      if (!result.error) return then(result.response);
+      self->respond_(failure(Error(result.error->may_retry() || result.error->outcome_unknown()
+                                       ? Errc::kUnavailable
+                                       : result.error->code(),
+                                   fmt::format("group {} is not ready for the move: {}",
+                                               group.value(), result.error->message()))));
+    };
+    router_.ask(std::move(call), kOfferLimitUs);
+  }
+
+  void offer(const wire::OffsetsReply& end) {
+    wire::Request request;
+    request.mutable_section()->set_offer_us(end.closed_time_us());
+    ask(to_, std::move(request), [this](const wire::Response& /*accepted*/) {
+      router_.on_meta([self = shared_from_this()](MetaGroup& meta) { self->plan(meta); });
+    });
+  }
+
+  void plan(MetaGroup& meta) {
+    meta.change_moves(
+        encode_plan_move(*stream_, shard(), to_, "by hand"), deadline_,
+        [self = shared_from_this(), &meta](const std::expected<Done, Refusal>& planned) {
+          if (!planned) return self->respond_(failure(planned.error()));
+          if (self->from_.group == self->to_) return self->reply(self->from_, false, true);
+          self->wait(meta);
+        });
+  }
+
+  void wait(MetaGroup& meta) {
+    const auto table = router_.table();
+    const net::StreamRoute* const stream = table->find(stream_->id);
+    if (stream == nullptr) return respond_(failure(no_stream(wish_.stream())));
+    const net::Section newest = stream->newest(shard());
+    if (newest.number > from_.number && newest.group == to_) return reply(newest, true);
+    const net::PlannedMove* const planned = stream->plan(shard());
+    if (newest.number > from_.number || planned == nullptr || planned->to != to_) {
+      return respond_(failure(Error(
+          Errc::kInvalidArgument,
+          fmt::format("the move was withdrawn, or another one came first: {}/{} is in group {}",
+                      stream->name, wish_.shard(), newest.group.value()))));
+    }
+    const std::int64_t until = deadline_ - kBeforeDeadlineUs;
+    meta.when_changed({.above = table->epoch(),
+                       .deadline_monotonic_us = until,
+                       .closed = nullptr,
+                       .callback = [self = shared_from_this(),
+                                    epoch = table->epoch()](const Result<void>& /*waited*/) {
+                         if (self->router_.table()->epoch() == epoch) return self->give_up();
+                         // Not from inside of the list of waiters.
+                         self->router_.on_meta([self](MetaGroup& leader) { self->wait(leader); });
+                       }});
+  }
+
+  void give_up() {
+    respond_(failure(Error(
+        Errc::kUnknownOutcome,
+        fmt::format("the move is planned, but group {} or {} is too slow. It is withdrawn after a "
+                    "minute, or by '--to {}'",
+                    from_.group.value(), to_.value(), from_.group.value()))));
+  }
+
+  void reply(const net::Section& section, bool moved, bool withdrawn = false) {
+    Answer answer;
+    wire::MoveDone& done = *answer.response.mutable_shards()->mutable_move();
+    done.set_moved(moved);
+    done.set_withdrawn(withdrawn);
+    done.set_first_offset(section.first.value());
+    // The new group reports a section as soon as it takes appends.
+    if (moved) done.set_paused_us(std::max<TimeUs>(0, section.listed - section.after));
+    respond_(std::move(answer));
+  }
+
+  const Router& router_;
+  const wire::MoveWish wish_;
+  const GroupId to_;
+  const std::int64_t deadline_;
+  Respond respond_;
+  // As it was at the beginning.
+  Router::TablePtr table_;
+  const net::StreamRoute* stream_ = nullptr;
+  net::Section from_;
+};
+
+void serve_balance(const ServiceContext& context, const wire::BalanceWish& wish,
+                   std::int64_t deadline, MetaGroup& meta, Respond respond) {
+  if (!meta.replica().admitting()) return respond(not_leader(meta));
+  auto describe = [&context, &meta, respond = std::move(respond)](
+                      const std::expected<Done, Refusal>& changed) mutable {
+    if (!changed) return respond(failure(changed.error()));
+    Answer answer;
+    *answer.response.mutable_shards()->mutable_balance() =
+        context.balancer->describe(context, meta);
+    respond(std::move(answer));
+  };
+  if (!wish.has_on() || wish.on() == meta.moves().balance_on()) return describe(Done{});
+  meta.change_moves(encode_balance(wish.on()), deadline, std::move(describe));
+}
+
+}  // namespace
+
+void serve_shards(const ServiceContext& context, const Call& call, Respond respond) {
+  const wire::ShardsRequest& request = call.request.shards();
+  if (request.has_load()) return serve_load(context, call, std::move(respond));
+  if (!request.has_move() && !request.has_balance()) {
+    return respond(failure(Error(Errc::kUnsupported, "this server does not know the request")));
+  }
+  with_catalogue(
+      context.router, call.deadline_monotonic_us, std::move(respond),
+      [&context, call](MetaGroup& meta, Respond back) {
+        if (call.request.shards().has_move()) {
+          return std::make_shared<Move>(context.router, call, std::move(back))->begin(meta);
+        }
+        serve_balance(context, call.request.shards().balance(), call.deadline_monotonic_us, meta,
+                      std::move(back));
+      });
+}
+
+void serve_section(const ServiceContext& context, Call call, Respond respond) {
+  const Router& router = context.router;
+  const wire::SectionRequest& request = call.request.section();
+  const auto back = std::make_shared<Respond>(std::move(respond));
+  if (request.has_load()) {
+    const auto table = router.table();
+    std::optional<StreamId> stream;
+    if (!request.load().stream().empty()) {
+      const net::StreamRoute* const known = table->find(request.load().stream());
+      stream = known == nullptr ? StreamId() : known->id;
+    }
+    return measure_node(context, stream, [back](wire::NodeLoad load) {
+      Answer answer;
+      *answer.response.mutable_section()->mutable_load() = std::move(load);
+      (*back)(std::move(answer));
+    });
+  }
+  const auto reply = [back](const std::expected<Done, Refusal>& outcome) {
+    if (!outcome) return (*back)(failure(outcome.error()));
+    Answer answer;
+    answer.response.mutable_section();
+    (*back)(std::move(answer));
+  };
+  const GroupId group(call.request.group());
+  const std::int64_t deadline = call.deadline_monotonic_us;
+  if (group == kMetaGroup) {
+    if (!is_section_report(call.payload.bytes())) {
+      return reply(refuse(Errc::kInvalidArgument, "the payload is not the report of a section"));
+    }
+    return router.on_meta([command = std::move(call.payload), deadline, reply](MetaGroup& meta) {
+      meta.change_moves(command, deadline, reply);
+    });
+  }
+  const auto sent = router.on_group(
+      group, [request, command = std::move(call.payload), deadline, reply](DataGroup& data) {
+        if (request.has_offer_us()) return data.mover().offer(request.offer_us(), deadline, reply);
+        data.mover().take(command, deadline, reply);
+      });
+  if (!sent) reply(std::unexpected(sent.error()));
+}
+
+}  // namespace lignum::server
