@@ -77,12 +77,17 @@ Result<LogId> Replica::propose_at_least(TimeUs time, Entry entry) {
   if (const auto step = clock_.observe(now)) leadership_.on_clock_step(*step);
   // Every later stamp is above one that was given, though no entry took it.
   if (core_.transferring()) return fail(Errc::kNotLeader, "the leader hands its group over");
+  // Inside of drain(), a change of members may still wait for its stamp (rule F1).
+  for (; stamped_ < core_.last().index; stamped_ = stamped_.next()) {
+    early_stamps_.push_back(clock_.stamp(now));
+  }
   entry.header.append_time = clock_.stamp_at_least(now, time);
   const TimeUs stamp = entry.header.append_time;
   const std::size_t bytes = entry.payload.size() + kLogEntryWeight;
   auto id = core_.propose(std::move(entry));
   if (id) {
     last_proposed_ = stamp;
+    stamped_ = id->index;
     room_.on_proposed(bytes);
     schedule_pump();
   }
@@ -187,7 +192,12 @@ void Replica::stage(raft::PersistOp operation) {
     // The core knows no clock: its own no-op, for one, comes without a stamp.
     TimeUs& stamp = entry.header.append_time;
     const bool own = led_ == entry.header.term;
+    if (own && stamp == 0 && !early_stamps_.empty()) {
+      stamp = early_stamps_.front();
+      early_stamps_.erase(early_stamps_.begin());
+    }
     if (own && stamp == 0) stamp = clock_.stamp(ports_.now());
+    if (own) stamped_ = std::max(stamped_, entry.header.index);
     if (own && entry.header.kind == EntryKind::kMembership) {
       entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
       entry.header.payload_crc = crc32c(entry.payload.bytes());
@@ -295,6 +305,8 @@ void Replica::on_role_change(const raft::RoleChange& change) {
   confirmed_clock_.forget_others();
   if (!leads) return;
   led_ = change.term;
+  stamped_ = Index();
+  early_stamps_.clear();
   clock_.forget_seen();
 }
 

@@ -378,6 +378,10 @@ class Replica final : LogWriter::Events, LogRoom::Host, Leadership::Host {
   std::optional<Term> led_;
   // Append time of the newest proposed entry.
   TimeUs last_proposed_ = 0;
+  // Of this leadership: the entries up to this one have a stamp, or one in early_stamps_. Those are
+  // for entries of the core that a proposal has followed before they were staged; the oldest first.
+  Index stamped_;
+  std::vector<TimeUs> early_stamps_;
   bool pump_posted_ = false;
   // Entries to apply could not be read because there were no free file descriptors. The timer tries
   // again.

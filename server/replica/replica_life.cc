@@ -229,7 +229,6 @@ Result<LogId> Replica::change_membership(std::span<const raft::MemberChange> cha
     return fail(Errc::kUnavailable, "the log has no room for a change of members; retry");
   }
   auto id = core_.change_membership(changes);
-  // At once: what is proposed next is stamped when it is proposed, and this when it is staged.
   if (id) {
     drain();
     schedule_pump();

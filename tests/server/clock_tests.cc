@@ -8,11 +8,14 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/membership.h"
 #include "server/replica/replica.h"
 #include "server/router.h"
 #include "server/service/call.h"
@@ -149,6 +152,28 @@ TEST_F(ClusterClock, AGroupLedElsewhereClosesTimeThatItHeardOf) {
   const auto closed = cluster.call(1, close_request(stream, shards.at(other), *stamp));
   ASSERT_TRUE(closed && closed->response.has_read()) << message_of(closed);
   EXPECT_GE(closed->response.read().closed_time_us(), *stamp);
+}
+
+// The callback of a read runs while the replica takes the output of its core, so the change is
+// staged only after the proposal. With the later stamp on it, every follower would halt.
+TEST_F(ClusterTest, AChangeOfMembersIsStampedBeforeTheProposalThatFollowsIt) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  ASSERT_TRUE(settle());
+  const std::size_t leader = *cluster.leader(testing::kData);
+  Replica& replica = leading_replica();
+  std::optional<Result<LogId>> proposed;
+  replica.confirm_read(cluster.node(leader).world.now.monotonic_us + kHour, [&](const auto&) {
+    const raft::MemberChange change{.replica = cluster.cell((leader + 1) % 3).self,
+                                    .role = raft::MemberRole::kLearner};
+    EXPECT_TRUE(replica.change_membership({&change, 1}));
+    Entry mark;
+    mark.header.kind = EntryKind::kNoOp;
+    proposed = replica.propose(std::move(mark));
+  });
+  ASSERT_TRUE(cluster.wait([&] { return proposed.has_value(); }));
+  ASSERT_TRUE(*proposed);
+  ASSERT_TRUE(append(1));
+  expect_same_bytes();
 }
 
 }  // namespace
