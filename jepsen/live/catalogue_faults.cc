@@ -46,6 +46,17 @@ std::optional<NodeId> member_of(Client& client, const Site& site, std::uint32_t 
   return found == members->end() ? std::nullopt : std::optional(found->node);
 }
 
+// Of an audited shard; the recorder knows no records of others.
+void trim_older_half(Client& client, Recorder& recorder, const StreamDescription& stream,
+                     ShardNumber number) {
+  const ShardKey shard{.stream = stream.id, .shard = number};
+  const Offset start = recorder.start_of(shard);
+  const Offset middle = start + (recorder.end_of(shard) - start) / 2;
+  if (middle == start) return;
+  recorder.allow_trim(shard, middle);
+  static_cast<void>(client.trim(stream.name, number, middle));
+}
+
 }  // namespace
 
 Nodes change_streams(Scene& scene, const Nodes& nodes) {
@@ -102,6 +113,9 @@ Nodes move_shards(Scene& scene, const Nodes& nodes) {
     const std::uint64_t other = (shard.group.value() + scene.random.below(kGroups - 1)) % kGroups;
     const auto done = client->move_shard(stream.name, shard.number,
                                          GroupId(static_cast<std::uint32_t>(other + 1)));
+    if (!done && done.error().code() == Errc::kInvalidArgument) {
+      trim_older_half(*client, scene.recorder, stream, shard.number);
+    }
     moved = moved || (done && done->moved);
   }
   return moved ? nodes : Nodes{};

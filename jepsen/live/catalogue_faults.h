@@ -16,8 +16,8 @@ void delete_streams(Scene& scene, const Nodes& nodes);
 Nodes drain(Scene& scene, const Nodes& nodes);
 void undrain(Scene& scene, const Nodes& nodes);
 
-// Moves a shard of each stream to another group. Those of the audited stream stop after eight
-// moves, because it is never trimmed.
+// Moves a shard of each stream to another group. A shard that has too many sections to move again
+// loses the older half of its records by a trim.
 Nodes move_shards(Scene& scene, const Nodes& nodes);
 
 }  // namespace lignum::jepsen::live

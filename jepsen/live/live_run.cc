@@ -117,17 +117,24 @@ std::optional<std::vector<Ends>> agreed_ends(const std::vector<AuditedNode>& nod
   return common.size() == stream.shards ? std::optional(std::move(all)) : std::nullopt;
 }
 
-Result<std::vector<Value>> read_log(Client& node, const AuditedStream& stream, ShardNumber shard) {
+struct KeptLog {
+  Offset start;
+  std::vector<Value> values;
+};
+
+// Trims leave records in each shard, so the first record tells where the log starts.
+Result<KeptLog> read_log(Client& node, const AuditedStream& stream, ShardNumber shard) {
   TRY_ASSIGN(tail, node.tail({.streams = {stream.name},
                               .shard = shard,
                               .start = {.kind = TailStart::Kind::kEarliest}}));
-  std::vector<Value> values;
+  KeptLog log;
   while (true) {
     TRY_ASSIGN(item, tail->next(kReadPatience));
-    if (std::holds_alternative<::lignum::Tail::End>(item)) return values;
+    if (std::holds_alternative<::lignum::Tail::End>(item)) return log;
     if (const auto* const record = std::get_if<ReadRecord>(&item)) {
-      const bool next = record->offset.value() == values.size();
-      values.push_back(next ? value_in(record->value) : Value::unreadable());
+      if (log.values.empty()) log.start = record->offset;
+      const bool next = record->offset == log.start + log.values.size();
+      log.values.push_back(next ? value_in(record->value) : Value::unreadable());
     }
   }
 }
@@ -159,18 +166,18 @@ Result<void> read_final_logs(const Site& site, const AuditedStream& stream, Reco
   }
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     for (const auto& [shard, end] : (*ends)[i]) {
-      auto values = read_log(*nodes[i].client, stream, shard);
+      auto log = read_log(*nodes[i].client, stream, shard);
       // Reading finds damage, which the node then repairs.
-      while (!values && std::chrono::steady_clock::now() < deadline) {
+      while (!log && std::chrono::steady_clock::now() < deadline) {
         static_cast<void>(never.wait_for(kAgreementPause));
-        values = read_log(*nodes[i].client, stream, shard);
+        log = read_log(*nodes[i].client, stream, shard);
       }
-      if (!values) {
-        return fail(values.error().code(), fmt::format("the log of node {} cannot be read: {}",
-                                                       nodes[i].number, values.error().describe()));
+      if (!log) {
+        return fail(log.error().code(), fmt::format("the log of node {} cannot be read: {}",
+                                                    nodes[i].number, log.error().describe()));
       }
       recorder.add_log({.stream = stream.id, .shard = shard},
-                       {.replica = nodes[i].number, .start = Offset()}, *values);
+                       {.replica = nodes[i].number, .start = log->start}, log->values);
     }
   }
   return {};

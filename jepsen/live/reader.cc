@@ -1,5 +1,7 @@
 #include "jepsen/live/reader.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
@@ -11,7 +13,6 @@
 #include <variant>
 #include <vector>
 
-#include <fmt/format.h>
 #include "jepsen/check/history.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
@@ -77,13 +78,22 @@ void Reader::read(ShardKey shard) {
     const auto item = (*tail)->next(kReadTimeout);
     if (!item) {
       const Errc code = item.error().code();
-      if (code == Errc::kOffsetOutOfRange || code == Errc::kTrimmed) {
+      const bool kept = read.from >= recorder_.start_of(shard);
+      if (code == Errc::kOffsetOutOfRange || (code == Errc::kTrimmed && kept)) {
         recorder_.violate(fmt::format("a read from {}, before the acknowledged end {}, failed: {}",
                                       read.from.value(), end.value(), item.error().describe()));
       }
       return;
     }
     if (std::holds_alternative<::lignum::Tail::End>(*item)) break;
+    if (const auto* const gap = std::get_if<Gap>(&*item)) {
+      recorder_.add(shard, Trimmed{.client = number_,
+                                   .from = gap->from,
+                                   .first_kept = gap->to,
+                                   .invoked = read.invoked,
+                                   .returned = recorder_.now()});
+      return;
+    }
     if (const auto* const record = std::get_if<ReadRecord>(&*item)) {
       values.push_back(record->offset == next ? value_of(record->value) : Value::unreadable());
       next = next.next();
@@ -147,6 +157,29 @@ void Follower::note_runs() {
   for (auto& [shard, place] : places_) note_run(shard, place);
 }
 
+void Follower::pass(ShardKey shard, const Place& place, Offset offset) {
+  if (offset <= place.next) return;
+  recorder_.add(shard, Tail{.client = number_,
+                            .event = TailEvent::kPass,
+                            .from = place.next,
+                            .to = offset,
+                            .at = recorder_.now(),
+                            .wanted = wanted_});
+}
+
+void Follower::take(const Gap& gap) {
+  const ShardKey shard{.stream = gap.stream_id, .shard = gap.shard};
+  Place& place = places_[shard];
+  note_run(shard, place);
+  pass(shard, place, gap.from);
+  recorder_.add(shard, Tail{.client = number_,
+                            .event = TailEvent::kGap,
+                            .from = gap.from,
+                            .to = gap.to,
+                            .at = recorder_.now()});
+  place.next = gap.to;
+}
+
 void Follower::take(const ReadRecord& record) {
   const ShardKey shard{.stream = record.stream_id, .shard = record.shard};
   if (std::tie(record.append_time, shard) < std::tie(last_time_, last_shard_)) {
@@ -160,14 +193,7 @@ void Follower::take(const ReadRecord& record) {
       place.run.size() == kRunMax) {
     note_run(shard, place);
   }
-  if (place.next < record.offset) {
-    recorder_.add(shard, Tail{.client = number_,
-                              .event = TailEvent::kPass,
-                              .from = place.next,
-                              .to = record.offset,
-                              .at = recorder_.now(),
-                              .wanted = wanted_});
-  }
+  pass(shard, place, record.offset);
   place.time = record.append_time;
   place.run.push_back(value_of(record.value));
   place.next = record.offset.next();
@@ -186,6 +212,8 @@ void Follower::follow(::lignum::Tail& tail, StopSignal& stop) {
     }
     if (const auto* const record = std::get_if<ReadRecord>(&*item)) {
       take(*record);
+    } else if (const auto* const gap = std::get_if<Gap>(&*item)) {
+      take(*gap);
     } else if (!stop.wait_for(milliseconds(0))) {
       break;
     } else {

@@ -54,6 +54,9 @@ class Follower {
   // Until it should start again.
   void follow(::lignum::Tail& tail, StopSignal& stop);
   void take(const ReadRecord& record);
+  void take(const Gap& gap);
+  // Notes that the tail has passed the records before `offset`.
+  void pass(ShardKey shard, const Place& place, Offset offset);
   void note_run(ShardKey shard, Place& place);
   void note_runs();
 

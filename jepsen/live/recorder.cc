@@ -111,6 +111,11 @@ void Recorder::add(ShardKey shard, const Tail& tail, std::span<const Value> valu
   history_.shard(shard).add(tail, values);
 }
 
+void Recorder::add(ShardKey shard, const Trimmed& read) {
+  const MutexLock lock(mutex_);
+  history_.shard(shard).add(read);
+}
+
 void Recorder::add(ShardKey shard, const Label& label) {
   const MutexLock lock(mutex_);
   history_.shard(shard).add(label);
@@ -119,6 +124,12 @@ void Recorder::add(ShardKey shard, const Label& label) {
 void Recorder::add(ShardKey shard, const Stamp& stamp) {
   const MutexLock lock(mutex_);
   history_.shard(shard).add(stamp);
+}
+
+void Recorder::allow_trim(ShardKey shard, Offset start) {
+  const MutexLock lock(mutex_);
+  shards_[shard].start = std::max(shards_[shard].start, start);
+  history_.shard(shard).add(Trim{.start = start, .at = now()});
 }
 
 void Recorder::add_log(ShardKey shard, const LogPiece& piece, std::span<const Value> values) {
@@ -135,6 +146,12 @@ Offset Recorder::end_of(ShardKey shard) const {
   const MutexLock lock(mutex_);
   const auto found = shards_.find(shard);
   return found == shards_.end() ? Offset() : found->second.end;
+}
+
+Offset Recorder::start_of(ShardKey shard) const {
+  const MutexLock lock(mutex_);
+  const auto found = shards_.find(shard);
+  return found == shards_.end() ? Offset() : found->second.start;
 }
 
 std::uint64_t Recorder::acked() const {

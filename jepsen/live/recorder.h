@@ -35,8 +35,11 @@ class Recorder {
   void end(ShardKey shard, Append append, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
   void add(ShardKey shard, const Read& read, std::span<const Value> values) EXCLUDES(mutex_);
   void add(ShardKey shard, const Tail& tail, std::span<const Value> values = {}) EXCLUDES(mutex_);
+  void add(ShardKey shard, const Trimmed& read) EXCLUDES(mutex_);
   void add(ShardKey shard, const Label& label) EXCLUDES(mutex_);
   void add(ShardKey shard, const Stamp& stamp) EXCLUDES(mutex_);
+  // Before the trim is requested: it may take effect even if its request fails.
+  void allow_trim(ShardKey shard, Offset start) EXCLUDES(mutex_);
   void add_log(ShardKey shard, const LogPiece& piece, std::span<const Value> values)
       EXCLUDES(mutex_);
   // A broken guarantee that is not the history checker's to find.
@@ -44,6 +47,8 @@ class Recorder {
 
   // The end of the acknowledged records of a shard.
   [[nodiscard]] Offset end_of(ShardKey shard) const EXCLUDES(mutex_);
+  // Records below this offset may be trimmed.
+  [[nodiscard]] Offset start_of(ShardKey shard) const EXCLUDES(mutex_);
   [[nodiscard]] std::uint64_t acked() const EXCLUDES(mutex_);
 
   // After the last client has ended.
@@ -64,6 +69,7 @@ class Recorder {
   std::uint32_t clients_ GUARDED_BY(mutex_) = 0;
   std::uint64_t acked_ GUARDED_BY(mutex_) = 0;
   struct Progress {
+    Offset start;
     Offset end;
     Moment last_ack = 0;
   };
