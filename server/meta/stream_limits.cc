@@ -5,6 +5,7 @@
 #include <limits>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <span>
 #include <tuple>
@@ -12,6 +13,7 @@
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "net/routing/sections.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -60,10 +62,25 @@ std::optional<net::StreamExcess> StreamLimits::decide(StreamId id, Stream& strea
   }
   std::uint64_t bytes = 0;
   for (const auto& [number, heard] : stream.shards) bytes += heard.size.bytes;
-  if (bytes <= limit) return std::nullopt;
-  stream.pending = {
-      .stream = id, .limit = limit, .bytes = bytes, .cuts = choose(stream, bytes - limit)};
+  std::vector<net::ShardCut> cuts = cuts_of_older_sections(stream);
+  if (cuts.empty()) {
+    if (bytes <= limit) return std::nullopt;
+    cuts = choose(stream, bytes - limit);
+  }
+  stream.pending = {.stream = id, .limit = limit, .bytes = bytes, .cuts = std::move(cuts)};
   return stream.pending;
+}
+
+std::vector<net::ShardCut> StreamLimits::cuts_of_older_sections(const Stream& stream) {
+  std::vector<net::ShardCut> cuts;
+  // By shard, the latest cut among the newer sections.
+  std::map<ShardNumber, TimeUs> latest;
+  for (const auto& [number, heard] : stream.shards | std::views::reverse) {
+    TimeUs& cut = latest[net::shard_of({.stream = {}, .shard = number}).shard];
+    if (heard.size.bytes > 0 && heard.cut < cut) cuts.push_back({.shard = number, .up_to = cut});
+    cut = std::max(cut, heard.cut);
+  }
+  return cuts;
 }
 
 std::vector<net::ShardCut> StreamLimits::choose(const Stream& stream, std::uint64_t excess) {

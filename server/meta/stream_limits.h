@@ -51,6 +51,9 @@ class StreamLimits {
   // Returns what is known and decided about a stream. Empty if it keeps within its limit.
   [[nodiscard]] static std::optional<net::StreamExcess> decide(StreamId id, Stream& stream,
                                                                std::uint64_t limit);
+  // A section may get a cut before an older one of its shard has reported. It can carry that cut
+  // out only when the older one is empty.
+  [[nodiscard]] static std::vector<net::ShardCut> cuts_of_older_sections(const Stream& stream);
   [[nodiscard]] static std::vector<net::ShardCut> choose(const Stream& stream,
                                                          std::uint64_t excess);
 

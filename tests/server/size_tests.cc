@@ -225,6 +225,22 @@ TEST(StreamSize, ADecisionStandsUntilItWasCarriedOut) {
   EXPECT_TRUE(cuts().empty());
 }
 
+// The newer section counts its records as deleted, but may delete them only after the older ones.
+TEST(StreamSize, AnOlderSectionThatReportsLateIsCutToo) {
+  StreamLimits limits;
+  const auto limit = [](StreamId) { return std::optional<std::uint64_t>(100); };
+  net::SizeReport::Shard newer = shard_of(10'000, 80, {.last = 90, .bytes = 80});
+  newer.cut = 50;
+  net::SizeReport::Shard older = shard_of(0, 5, {.last = 10, .bytes = 5});
+  limits.hear(kOne, std::vector{newer, older, shard_of(1, 5, {.last = 10, .bytes = 5})}, 0);
+  const std::vector<net::ShardCut> wanted{{.shard = ShardNumber(0), .up_to = 50}};
+  EXPECT_EQ(limits.decide(limit, 0).at(kOne).at(0).cuts, wanted);
+  older.cut = 50;
+  older.size = {};
+  limits.hear(kOne, std::vector{older}, 0);
+  EXPECT_TRUE(limits.decide(limit, 0).empty());
+}
+
 TEST(StreamSize, ALogThatCannotTellItsSizeLosesNothing) {
   const SizeView view{.start = Offset(0),
                       .next = Offset(9),
