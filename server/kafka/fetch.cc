@@ -134,8 +134,10 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     const auto bounds = !read ? std::nullopt : *read ? (*read)->bounds : read->error().bounds;
     if (bounds) {
       answer.watermark = answer.stable_offset = static_cast<std::int64_t>(bounds->next.value());
-      const Offset start = bounds->start == part.first ? part.oldest : bounds->start;
-      answer.start_offset = static_cast<std::int64_t>(start.value());
+      // An older section may know the start. A guess would do harm: after an error librdkafka
+      // continues at this offset without asking, and would meet the same error for ever.
+      const bool known = bounds->start > part.first || part.oldest >= part.first;
+      answer.start_offset = known ? static_cast<std::int64_t>(bounds->start.value()) : -1;
     }
     if (read && *read) return;
     complete_ = true;

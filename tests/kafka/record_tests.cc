@@ -163,11 +163,14 @@ TEST_F(KafkaRecords, AMovedPartitionIsReadFromItsBeginning) {
     fetch.wait_ms = 50'000;
     const auto fetched = first_of(client->call(fetch));
     EXPECT_EQ(fetched.watermark, 3);
-    EXPECT_EQ(fetched.start_offset, 0);
     EXPECT_EQ(parse_batch_header(fetched.records.pieces.at(0).bytes()).value().base_offset, offset);
   }
   ASSERT_TRUE(native->trim(kTopic, ShardNumber(0), Offset(1)));
   EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kOffsetOutOfRange);
+  // librdkafka continues at the start that a fetch has named, so that must never be too low.
+  for (const std::int64_t offset : {0, 1, 2}) {
+    EXPECT_EQ(first_of(client->call(fetch_of({offset}))).start_offset, -1);
+  }
 }
 
 TEST_F(KafkaRecords, ARecordWithoutATimeGetsThatOfTheNode) {
