@@ -103,14 +103,17 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
     TRY_ASSIGN(item, window_->next(wait));
     const auto* record = std::get_if<ReadRecord>(&item);
     if (record != nullptr && !end_) {
-      end_ = record->append_time + 1;
-      window_.reset();
+      // Unreadable records may follow it, so this window is read to its end, too.
+      newest_ = record->append_time;
     } else if (record != nullptr) {
       if (!take(*record)) close_window(true);
     } else if (!std::holds_alternative<End>(item)) {
       return item;
     } else if (end_) {
       close_window(false);
+    } else if (newest_) {
+      end_ = *newest_ + 1;
+      window_.reset();
     } else {
       break;
     }

@@ -59,9 +59,9 @@ class ReverseTail final : public Tail {
 
   // Opens the next window backwards or, at first, a tail of the newest record.
   [[nodiscard]] Result<void> open_window();
-  // The window was read to its end, or has too many records.
   // There is nothing older to show.
   [[nodiscard]] bool is_at_start() const;
+  // The window was read to its end, or has too many records.
   void close_window(bool too_large);
   // Keeps a record of the window. False if the window has too many.
   [[nodiscard]] bool take(const ReadRecord& record);
@@ -74,6 +74,7 @@ class ReverseTail final : public Tail {
   // The window that is read, or was read last. It has no end until the newest record is known.
   TimeUs start_ = 0;
   std::optional<TimeUs> end_;
+  std::optional<TimeUs> newest_;
   TimeUs span_;
   std::unique_ptr<Tail> window_;
   std::vector<Owned> records_;

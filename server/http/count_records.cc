@@ -87,13 +87,16 @@ boost::json::object chart_json(const RecordTally& tally, const CountBy& by, bool
   return {{"step_ms", by.interval / 1000}, {"complete", complete}, {"rows", std::move(rows)}};
 }
 
-// Returns false if the chart has not all records: it took too long, or would have too many rows.
+// Returns false if the chart has not all records: it took too long, would have too many rows, or
+// some cannot be read.
 Result<bool> count_chart(Exchange& exchange, Tail& tail, const CountBy& by, RecordTally& tally) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
   std::set<TimeUs> times;
+  bool whole = true;
   while (exchange.is_open() && std::chrono::steady_clock::now() < until) {
     TRY_ASSIGN(item, tail.next(kCountsWait));
-    if (std::holds_alternative<Tail::End>(item)) return true;
+    if (std::holds_alternative<Tail::End>(item)) return whole;
+    whole = whole && !unreadable_text(item);
     Counts counts = query::counts_in(by, item);
     const std::size_t too_many = std::erase_if(counts.records, [&times](const auto& counted) {
       if (times.size() < kChartRowsMax) times.insert(counted.first.time);
@@ -126,6 +129,9 @@ Replied count_records(const Backend& backend, Exchange& exchange) {
     if (!exchange.is_open()) return fail(Errc::kShuttingDown, "not all records were counted");
     TRY_ASSIGN(item, tail->next(kCountsWait));
     if (std::holds_alternative<Tail::End>(item)) break;
+    if (const auto text = unreadable_text(item)) {
+      return fail(Errc::kCorrupt, *text + "; 'logctl count --skip-gaps' counts the others");
+    }
     tally.add(query::counts_in(by, item));
   }
   if (limit) tally.keep_most_frequent(*limit);

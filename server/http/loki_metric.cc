@@ -32,6 +32,7 @@
 #include "server/http/formats/loki_labels.h"
 #include "server/http/formats/loki_replies.h"
 #include "server/http/loki_range.h"
+#include "server/http/read_records.h"
 
 namespace lignum::server::http {
 
@@ -348,8 +349,13 @@ class LokiSampler {
  public:
   // The references outlive it.
   LokiSampler(const Backend& backend, Exchange& exchange, const LokiMetric& metric,
-              const LokiRange& lines, LokiSamples& samples)
-      : backend_(backend), exchange_(exchange), metric_(metric), lines_(lines), samples_(samples) {}
+              const LokiRange& lines, LokiSamples& samples, std::set<std::string>& warnings)
+      : backend_(backend),
+        exchange_(exchange),
+        metric_(metric),
+        lines_(lines),
+        samples_(samples),
+        warnings_(warnings) {}
 
   // `by`: intervals that no point cuts. Without them the lines are read.
   Result<void> add(LokiQuery query, const std::optional<CountBy>& by) {
@@ -371,6 +377,7 @@ class LokiSampler {
     while (tail != nullptr && exchange_.is_open()) {
       TRY_ASSIGN(item, tail->next(kWait));
       if (std::holds_alternative<Tail::End>(item)) break;
+      if (auto text = unreadable_text(item)) warnings_.insert(*std::move(text));
       TRY(take(item));
     }
     return {};
@@ -426,6 +433,7 @@ class LokiSampler {
   const LokiMetric& metric_;
   const LokiRange lines_;
   LokiSamples& samples_;
+  std::set<std::string>& warnings_;
 };
 
 // Returns the intervals in which the nodes can count for points that are `step` apart. Returns
@@ -451,7 +459,7 @@ std::optional<CountBy> intervals_for(const LokiQuery& query, const LokiMetric& m
 
 Result<std::vector<LokiSeries>> loki_metric(const Backend& backend, Exchange& exchange,
                                             const LokiQuery& query, const LokiRange& range,
-                                            TimeUs step) {
+                                            TimeUs step, std::set<std::string>& warnings) {
   CHECK(query.metric.has_value());
   const LokiMetric& metric = *query.metric;
   if ((range.end - range.start) / step >= static_cast<TimeUs>(LokiSamples::kPointsMax)) {
@@ -461,7 +469,7 @@ Result<std::vector<LokiSeries>> loki_metric(const Backend& backend, Exchange& ex
   const TimeUs before = std::chrono::microseconds(metric.range).count();
   const LokiRange lines{.start = range.start - before, .end = range.end + 1};
   LokiSamples samples(query, metric, range.start, range.end, step);
-  TRY(LokiSampler(backend, exchange, metric, lines, samples)
+  TRY(LokiSampler(backend, exchange, metric, lines, samples, warnings)
           .add(query, intervals_for(query, metric, range, step)));
   return samples.series();
 }

@@ -2,6 +2,8 @@
 
 // The numbers that a LogQL query asks for.
 
+#include <set>
+#include <string>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -17,9 +19,11 @@ namespace lignum::server::http {
 // Returns the series of a query that has a metric, with points at range.start, one `step` later and
 // so on, up to and including range.end. Blocks until all is counted, or `exchange` is closed.
 // kInvalidArgument if there are too many points or series; otherwise fails like a tail.
+// Adds a sentence to `warnings` for records that cannot be read.
 [[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const Backend& backend,
                                                           Exchange& exchange,
                                                           const LokiQuery& query,
-                                                          const LokiRange& range, TimeUs step);
+                                                          const LokiRange& range, TimeUs step,
+                                                          std::set<std::string>& warnings);
 
 }  // namespace lignum::server::http

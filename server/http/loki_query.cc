@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -23,6 +24,7 @@
 #include "server/http/formats/loki_replies.h"
 #include "server/http/loki_metric.h"
 #include "server/http/loki_range.h"
+#include "server/http/read_records.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 
@@ -36,13 +38,14 @@ constexpr std::size_t kBytesMax = std::size_t{64} << 20;
 constexpr TimeUs kSecond = 1'000'000;
 
 Result<LokiLines> read_lines(Exchange& exchange, Tail* tail, const LokiQuery& query,
-                             std::size_t limit) {
+                             std::size_t limit, std::set<std::string>& warnings) {
   LokiLines lines(query);
   while (tail != nullptr && lines.size() < limit && lines.bytes() < kBytesMax &&
          exchange.is_open()) {
     TRY_ASSIGN(item, tail->next(kWait));
     if (std::holds_alternative<Tail::End>(item)) break;
     if (const auto* record = std::get_if<ReadRecord>(&item)) lines.add(*record);
+    if (auto text = unreadable_text(item)) warnings.insert(*std::move(text));
   }
   return lines;
 }
@@ -59,15 +62,16 @@ Result<TimeUs> step_of(const Request& request, const LokiRange& range) {
 }
 
 Result<std::string> compute(const Backend& backend, Exchange& exchange, const LokiQuery& query,
-                            LokiRange range) {
+                            LokiRange range, std::set<std::string>& warnings) {
   const bool instant = exchange.request().path.back() == "query";
   TRY_ASSIGN(step, step_of(exchange.request(), range));
   if (instant) range.start = range.end;
-  TRY_ASSIGN(series, loki_metric(backend, exchange, query, range, step));
+  TRY_ASSIGN(series, loki_metric(backend, exchange, query, range, step, warnings));
   return instant ? loki_vector(series) : loki_matrix(series);
 }
 
-Result<std::string> answer(const Backend& backend, Exchange& exchange) {
+Result<std::string> answer(const Backend& backend, Exchange& exchange,
+                           std::set<std::string>& warnings) {
   Request& request = exchange.request();
   TRY(take_form(request));
   TRY_ASSIGN(query, loki_query(backend.client, request.parameter("query").value_or("")));
@@ -76,21 +80,23 @@ Result<std::string> answer(const Backend& backend, Exchange& exchange) {
     const LokiPoint point{.time = range.end / 1000, .value = *query.constant};
     return loki_vector(std::vector<LokiSeries>{{.labels = {}, .points = {point}}});
   }
-  if (query.metric) return compute(backend, exchange, query, range);
+  if (query.metric) return compute(backend, exchange, query, range, warnings);
   constexpr std::uint64_t kLimit = 100;
   TRY_ASSIGN(limit, request.number("limit"));
   const bool backward = request.parameter("direction").value_or("backward") != "forward";
   TRY_ASSIGN(tail, open_loki_tail(backend.client, query, range, {.backward = backward}));
-  TRY_ASSIGN(lines, read_lines(exchange, tail.get(), query,
-                               std::min<std::uint64_t>(limit.value_or(kLimit), kLinesMax)));
+  TRY_ASSIGN(lines,
+             read_lines(exchange, tail.get(), query,
+                        std::min<std::uint64_t>(limit.value_or(kLimit), kLinesMax), warnings));
   return loki_lines(lines.all(), label_style(request));
 }
 
 }  // namespace
 
 Replied answer_loki_query(const Backend& backend, Exchange& exchange) {
-  auto answered = answer(backend, exchange);
-  if (answered) return Reply{.body = std::move(*answered)};
+  std::set<std::string> warnings;
+  auto answered = answer(backend, exchange, warnings);
+  if (answered) return Reply{.body = loki_with_warnings(*std::move(answered), warnings)};
   Reply reply = reply_to(answered.error());
   reply.body = loki_error(answered.error());
   return reply;

@@ -201,6 +201,13 @@ std::string gap_json(const Gap& gap) {
 
 }  // namespace
 
+std::optional<std::string> unreadable_text(const Tail::Item& item) {
+  const auto* const gap = std::get_if<Gap>(&item);
+  if (gap == nullptr || gap->reason == Errc::kTrimmed) return std::nullopt;
+  return fmt::format("offsets {} to {} of {}/{} cannot be read", gap->from.value(),
+                     gap->to.value() - 1, gap->stream, gap->shard.value());
+}
+
 void RecordSender::run() {
   exchange_.begin(options_.events ? "text/event-stream" : "application/x-ndjson");
   // The client knows at once that it is connected, and where to resume if it loses the connection
@@ -215,6 +222,9 @@ void RecordSender::run() {
     } else if (const auto* gap = std::get_if<Gap>(&*item)) {
       if (!piece_.empty()) flush(cursor_before(*gap));
       tell("gap", gap_json(*gap));
+      if (!options_.events && unreadable_text(*item)) {
+        exchange_.write(fmt::format("{{\"gap\":{}}}\n", gap_json(*gap)));
+      }
     } else {
       rest(std::get<Tail::Idle>(*item));
     }

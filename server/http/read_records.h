@@ -78,4 +78,8 @@ class RecordSender {
   std::chrono::steady_clock::time_point signed_at_ = std::chrono::steady_clock::now();
 };
 
+// If the item is a gap of records that are lost or damaged, rather than deleted: a sentence about
+// it.
+[[nodiscard]] std::optional<std::string> unreadable_text(const Tail::Item& item);
+
 }  // namespace lignum::server::http

@@ -1,3 +1,5 @@
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
@@ -15,7 +17,6 @@
 #include <string_view>
 #include <utility>
 
-#include <fmt/format.h>
 #include "net/client/client.h"
 #include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
@@ -50,6 +51,7 @@ void add_counters(const StreamDescription& stream, json::object& out) {
   std::uint64_t bytes = 0;
   TimeUs last = 0;
   for (const auto& shard : stream.shards) {
+    if (shard.unavailable) return;
     appended += shard.next.value();
     bytes += shard.bytes;
     last = std::max(last, shard.last_append);

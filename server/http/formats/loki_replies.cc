@@ -336,6 +336,14 @@ std::string loki_build_info(std::string_view version) {
   return fmt::format(R"({{"status":"success",{0},"data":{{{0}}}}})", members);
 }
 
+std::string loki_with_warnings(std::string reply, const std::set<std::string>& warnings) {
+  if (warnings.empty()) return reply;
+  reply.back() = ',';
+  reply += R"("warnings":)";
+  add_texts(std::vector(warnings.begin(), warnings.end()), reply);
+  return reply + '}';
+}
+
 std::string loki_error(const Error& error) {
   std::string out;
   {

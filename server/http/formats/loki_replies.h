@@ -94,6 +94,9 @@ struct LokiStats {
 [[nodiscard]] std::string loki_no_patterns();
 // The reply to `status/buildinfo`.
 [[nodiscard]] std::string loki_build_info(std::string_view version);
+// Adds sentences to the reply to a query. Grafana shows them beside the result.
+[[nodiscard]] std::string loki_with_warnings(std::string reply,
+                                             const std::set<std::string>& warnings);
 // The body of any reply with an error. Grafana shows the message.
 [[nodiscard]] std::string loki_error(const Error& error);
 
