@@ -299,7 +299,8 @@ void ShardArguments::declare(CLI::App& app) {
   shards->require_subcommand(1);
   shards->footer(help::kShards);
   CLI::App* list = shards->add_subcommand("ls", "Show what is busy, and where");
-  list->add_option("STREAM", stream, "Show all shards of this stream, also idle ones");
+  list->add_option("STREAM", stream,
+                   "Show all shards of this stream, also idle ones; or STREAM/SHARD");
   list->footer(help::kShardsList);
   CLI::App* move = shards->add_subcommand("move", "Let a shard continue in another group");
   move->add_option("SHARD", stream, "The shard, as STREAM/SHARD")->required();
@@ -321,14 +322,18 @@ Result<Verb> ShardArguments::verb(const CLI::App& parsed) const {
     if (!state.empty() && state != "on" && state != "off") {
       return fail(Errc::kInvalidArgument, "balance takes 'on' or 'off', not '" + state + "'");
     }
+    if (!state.empty() && dry_run) {
+      return fail(Errc::kInvalidArgument,
+                  "--dry-run switches nothing " + state + "; leave out one of the two");
+    }
     BalanceOptions options{.on = std::nullopt, .dry_run = dry_run, .format = format};
-    if (!state.empty() && !dry_run) options.on = state == "on";
+    if (!state.empty()) options.on = state == "on";
     return options;
   }
-  if (parsed.get_subcommands().front()->get_name() == "ls") {
-    return ShardsListOptions{.stream = stream, .format = format};
-  }
+  const bool lists = parsed.get_subcommands().front()->get_name() == "ls";
+  if (lists && stream.empty()) return ShardsListOptions{.stream = {}, .format = format};
   TRY_ASSIGN(name, parse_shard_name(stream));
+  if (lists) return ShardsListOptions{.stream = name.stream, .shard = name.shard, .format = format};
   if (!name.shard) {
     return fail(Errc::kInvalidArgument, "name one shard, such as " + name.stream +
                                             "/0; 'logctl shards ls " + name.stream +

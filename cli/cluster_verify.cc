@@ -26,6 +26,7 @@
 #include "net/client/client.h"
 #include "net/cluster/cluster_view.h"
 #include "net/reading/pause.h"
+#include "net/routing/sections.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -93,7 +94,10 @@ struct OpenShard {
 // A stream with shards that could not be compared yet.
 struct OpenStream {
   StreamDescription stream;
+  // By stored number: each section of a moved shard is compared on its own.
   std::map<ShardNumber, OpenShard> shards;
+  // Those that have a verdict.
+  std::set<ShardNumber> closed{};
   // All nodes say that it does not exist any more.
   bool deleted = false;
 };
@@ -139,17 +143,18 @@ class Checker {
              .reports = fmt::format("{}", fmt::join(reports, "; "))});
       }
     }
-    std::ranges::sort(result_.shards, {}, [](const ShardVerdict& verdict) {
-      return std::pair(verdict.stream, verdict.shard);
-    });
+    for (ShardVerdict& verdict : verdicts_ | std::views::values) {
+      result_.shards.push_back(std::move(verdict));
+    }
     return std::move(result_);
   }
 
  private:
   void ask(OpenStream& open) {
     std::size_t missing = 0;
+    std::set<ShardNumber> listed;
     for (auto node = nodes_.begin(); node != nodes_.end();) {
-      const auto described = node->second->describe_stream(open.stream.name);
+      const auto described = node->second->describe_sections(open.stream.name);
       if (!described && described.error().code() != Errc::kNotFound) {
         result_.lost.emplace(node->first, described.error());
         node = nodes_.erase(node);
@@ -160,16 +165,20 @@ class Checker {
         ++missing;
       } else {
         take(node->first, *described, open);
+        for (const auto& shard : described->shards) listed.insert(shard.number);
       }
       ++node;
     }
     open.deleted = !nodes_.empty() && missing == nodes_.size();
+    if (listed.empty()) return;
+    // The records of these sections have been deleted.
+    std::erase_if(open.shards, [&](const auto& entry) { return !listed.contains(entry.first); });
   }
 
   static void take(NodeId node, const StreamDescription& described, OpenStream& open) {
     for (const auto& shard : described.shards) {
-      const auto found = open.shards.find(shard.number);
-      if (found == open.shards.end()) continue;
+      if (open.closed.contains(shard.number)) continue;
+      const auto found = open.shards.try_emplace(shard.number).first;
       if (shard.elsewhere) {
         found->second.without.insert(node);
         continue;
@@ -200,15 +209,28 @@ class Checker {
            .records = records,
            .difference = difference,
            .reports = {}});
+      open.closed.insert(number);
       return true;
     });
   }
 
-  void add(ShardVerdict verdict) { result_.shards.push_back(std::move(verdict)); }
+  // Adds the verdict of a section to that of its shard.
+  void add(ShardVerdict section) {
+    section.shard = net::shard_of({.stream = {}, .shard = section.shard}).shard;
+    const auto [found, first] = verdicts_.try_emplace({section.stream, section.shard}, section);
+    if (first) return;
+    ShardVerdict& shard = found->second;
+    shard.records = shard.records && section.records
+                        ? std::optional(*shard.records + *section.records)
+                        : std::nullopt;
+    if (!shard.difference) shard.difference = std::move(section.difference);
+    if (shard.reports.empty()) shard.reports = std::move(section.reports);
+  }
 
   // Those that answer.
   std::map<NodeId, Client*> nodes_;
   std::vector<OpenStream> open_;
+  std::map<std::pair<std::string, ShardNumber>, ShardVerdict> verdicts_;
   ReplicaCheck result_;
 };
 

@@ -216,6 +216,7 @@ Example:
 
 inline constexpr const char* kBalance = R"(
 The cluster moves shards from busy groups to idle ones, and replicas away from full disks.
+The table shows each group, the NODE that leads it, and its LOAD over the last minutes.
 
 Examples:
   logctl balance              # what it did, what comes next, and why

@@ -173,6 +173,7 @@ struct ConsumersDeleteOptions {
 struct ShardsListOptions {
   // Empty: all streams.
   std::string stream;
+  std::optional<ShardNumber> shard{};
   ListFormat format = ListFormat::kTable;
 };
 struct ShardsMoveOptions {

@@ -38,10 +38,11 @@ std::string name_of(const std::string& stream, ShardNumber shard) {
   return fmt::format("{}/{}", stream, shard.value());
 }
 
-std::vector<std::uint32_t> numbers_of(const std::vector<GroupId>& groups) {
+template <class Id>
+std::vector<std::uint32_t> numbers_of(const std::vector<Id>& ids) {
   std::vector<std::uint32_t> numbers;
-  numbers.reserve(groups.size());
-  for (const GroupId group : groups) numbers.push_back(group.value());
+  numbers.reserve(ids.size());
+  for (const Id id : ids) numbers.push_back(id.value());
   return numbers;
 }
 
@@ -101,6 +102,35 @@ json::array json_moves(const std::vector<Balance::Move>& moves) {
   return all;
 }
 
+json::array json_groups(const std::vector<Balance::Group>& groups) {
+  json::array all;
+  for (const Balance::Group& group : groups) {
+    json::object out = {{"group", group.id.value()},
+                        {"replicas", json::value_from(numbers_of(group.nodes))},
+                        {"load", group.load}};
+    if (group.leader) out["node"] = group.leader->value();
+    all.push_back(std::move(out));
+  }
+  return all;
+}
+
+std::string group_table(const std::vector<Balance::Group>& groups) {
+  double average = 0;
+  for (const Balance::Group& group : groups) {
+    average += static_cast<double>(group.load) / static_cast<double>(groups.size());
+  }
+  Table table({"GROUP", "NODE", "REPLICAS", "LOAD", "OF AVERAGE"});
+  for (const Balance::Group& group : groups) {
+    table.add(
+        {std::to_string(group.id.value()),
+         group.leader ? std::to_string(group.leader->value()) : "-",
+         group.nodes.empty() ? "-" : fmt::format("{}", fmt::join(numbers_of(group.nodes), ",")),
+         human_bytes(group.load) + "/s",
+         average > 0 ? fmt::format("{:.1f}", static_cast<double>(group.load) / average) : "-"});
+  }
+  return table.text();
+}
+
 std::string move_lines(std::span<const Balance::Move> moves, const char* verb, Zone zone) {
   std::string text;
   for (const Balance::Move& move : moves) {
@@ -116,6 +146,7 @@ std::string balance_text(const Balance& balance, bool dry_run, Zone zone) {
   std::string text = balance.on ? "the balance is on\n"
                                 : "the balance is off; 'logctl balance on' switches it on\n";
   for (const std::string& remark : balance.remarks) text += remark + "\n";
+  if (!balance.groups.empty()) text += "\n" + group_table(balance.groups);
   if (!balance.done.empty() && !dry_run) {
     const std::size_t shown = std::min(kMovesShown, balance.done.size());
     text += shown < balance.done.size() ? "\nthe last moves (-o json has more):\n" : "\ndone:\n";
@@ -137,6 +168,13 @@ std::string balance_text(const Balance& balance, bool dry_run, Zone zone) {
 
 Outcome run_shards_list(Session& session, const ShardsListOptions& options) {
   TRY_ASSIGN(loads, session.client.shard_loads(options.stream));
+  if (options.shard) {
+    std::erase_if(loads.shards, [&](const ShardLoad& each) { return each.shard != options.shard; });
+    if (loads.shards.empty()) {
+      return fail(Errc::kNotFound, fmt::format("stream '{}' has no shard {}", options.stream,
+                                               options.shard->value()));
+    }
+  }
   Terminal& terminal = session.terminal;
   if (options.format == ListFormat::kJson) {
     for (const ShardLoad& shard : loads.shards)
@@ -189,6 +227,7 @@ Outcome run_balance(Session& session, const BalanceOptions& options) {
     const json::object out = {{"on", balance->on},
                               {"acts", balance->acts},
                               {"remarks", json::value_from(balance->remarks)},
+                              {"groups", json_groups(balance->groups)},
                               {"done", json_moves(balance->done)},
                               {"next", json_moves(balance->next)}};
     session.terminal.data(json::serialize(out) + "\n");

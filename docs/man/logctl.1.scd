@@ -345,12 +345,13 @@ same work without a log. *bench read* measures the reading of a stream.
 *groups add* _COUNT_
 	Adds data groups, and waits until they serve. New streams use them, and busy shards move there. With
 	more than three nodes this spreads the load better.
-*shards ls* [_STREAM_]
+*shards ls* [_STREAM_|_STREAM/SHARD_]
 	Lists the shards that had appends in the last ten seconds, the busiest first; or all shards of a stream.
 *shards move* _STREAM/SHARD_ *--to* _GROUP_
 	Lets a shard continue in another group. Its old records stay where they are.
 *balance* [*on*|*off*] [*--dry-run*]
-	Shows what the cluster has moved by itself, what comes next, and why; or switches that on or off.
+	Shows the nodes and the load of each group, what the cluster has moved by itself, what comes next, and
+	why; or switches that on or off.
 	*--dry-run* lists all moves that it would make, and changes nothing.
 
 # VERIFY

@@ -130,6 +130,14 @@ struct Balance {
     std::string reason;
     TimeUs time = 0;  // only if it is done
   };
+  struct Group {
+    GroupId id;
+    // As of the last measurement, up to ten seconds ago. Silent nodes are missing.
+    std::optional<NodeId> leader;
+    std::vector<NodeId> nodes;
+    // Bytes in each second, as the balance counts them.
+    std::uint64_t load = 0;
+  };
   bool on = false;
   // In sentences: what it does or waits for.
   std::vector<std::string> remarks;
@@ -137,6 +145,7 @@ struct Balance {
   std::vector<Move> done, next;
   // It makes them now: it is on, and waits for nothing.
   bool acts = false;
+  std::vector<Group> groups{};
 };
 
 // Allows `right` (read, write, manage or group) on the streams, for `group` on the consumer groups,

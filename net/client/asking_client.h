@@ -23,6 +23,7 @@ class AskingClient : public Client {
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;
   Result<std::vector<StreamDescription>> list_streams() override;
   Result<StreamDescription> describe_stream(std::string_view name) override;
+  Result<StreamDescription> describe_sections(std::string_view name) override;
   Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) override;
   Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) override;
   Result<void> delete_stream(std::string_view name) override;

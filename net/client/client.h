@@ -155,7 +155,7 @@ struct StreamDescription {
   struct Shard {
     ShardNumber number;
     GroupId group;
-    // Set only by describe_stream.
+    // Set only by describe_stream and describe_sections.
     Offset start;
     Offset next;
     std::uint64_t bytes = 0;
@@ -347,6 +347,9 @@ class Client {
   // meanwhile may be missing; every other one is listed once.
   virtual Result<std::vector<StreamDescription>> list_streams() = 0;
   virtual Result<StreamDescription> describe_stream(std::string_view name) = 0;
+  // What one node has of a stream. Each section of a moved shard is listed like a shard of its own,
+  // under its stored number (net/routing/sections.h).
+  virtual Result<StreamDescription> describe_sections(std::string_view name) = 0;
   // Deletes the records below `before` and returns the first offset kept. If `before` is above the
   // end of the shard, deletes nothing and fails with kOffsetOutOfRange.
   virtual Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) = 0;

@@ -127,6 +127,26 @@ Result<StreamDescription> AskingClient::describe_stream(std::string_view name) {
   return stream;
 }
 
+Result<StreamDescription> AskingClient::describe_sections(std::string_view name) {
+  std::vector<StreamDescription::Shard> earlier;
+  for (std::uint32_t from = 0;;) {
+    wire::Request request;
+    request.mutable_describe_stream()->set_name(std::string(name));
+    request.mutable_describe_stream()->set_sections_from(from);
+    TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+    if (!response.has_describe_stream()) return std::unexpected(wrong_answer());
+    StreamDescription page = description_of(response.describe_stream());
+    page.shards.insert(page.shards.begin(), earlier.begin(), earlier.end());
+    if (!response.describe_stream().more()) return page;
+    // The numbers must ascend, or a faulty server could keep this loop running for ever.
+    if (page.shards.empty() || page.shards.back().number.value() + 1 <= from) {
+      return std::unexpected(wrong_answer());
+    }
+    from = page.shards.back().number.value() + 1;
+    earlier = std::move(page.shards);
+  }
+}
+
 void AskingClient::complete(const wire::Request& request, StreamDescription& stream) {
   // One node of each group describes all its shards. All are asked at once, so that several groups
   // without a node cost one time limit together.

@@ -94,6 +94,13 @@ Result<Balance> AskingClient::balance(std::optional<bool> on) {
                 .acts = state.acts()};
   for (const wire::BalanceMove& move : state.done()) found.done.push_back(decode_move(move));
   for (const wire::BalanceMove& move : state.next()) found.next.push_back(decode_move(move));
+  for (const wire::GroupLoad& group : state.groups()) {
+    Balance::Group& out = found.groups.emplace_back();
+    out.id = GroupId(group.group());
+    out.load = group.load();
+    if (group.has_leader()) out.leader = NodeId(group.leader());
+    for (const std::uint32_t node : group.nodes()) out.nodes.emplace_back(node);
+  }
   return found;
 }
 

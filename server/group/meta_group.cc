@@ -178,6 +178,13 @@ void MetaGroup::on_applied(const Entry& entry) {
   if (entry.header.kind == EntryKind::kMembership) publish();
   if (entry.header.kind != EntryKind::kCommand) return;
   publish();
+  const auto& done = moves().moves();
+  if (replica_.admitting() && !done.empty() && done.back().time == entry.header.append_time) {
+    const MoveBook::Move& move = done.back();
+    ports_.report(Severity::kInfo,
+                  fmt::format("{}/{} moved from group {} to {}: {}", move.stream,
+                              move.shard.value(), move.from.value(), move.to.value(), move.reason));
+  }
   if (!members_.complete() || misses_token()) replica_.wake_by(ports_.now().monotonic_us);
   if (replica_.admitting() && placer_.active()) {
     next_place_ = 0;

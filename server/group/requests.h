@@ -40,6 +40,8 @@ struct ShardBounds {
   Offset next;  // the watermark: first offset not yet committed
   // Append time of the record before `next`, if there ever was one.
   std::optional<TimeUs> last_append = std::nullopt;
+  // Append time of the record before `start`, if an older section has handed it over.
+  std::optional<TimeUs> before_start = std::nullopt;
   // Set if they are those of a sealed section.
   std::optional<net::Section> successor = std::nullopt;
 

@@ -80,6 +80,9 @@ std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor)
 ShardBounds bounds_of(const Shard& shard) {
   ShardBounds bounds{.start = shard.start, .next = shard.next, .successor = shard.successor};
   if (shard.last_append != 0) bounds.last_append = shard.last_append;
+  if (shard.before_first != 0 && shard.start == shard.first) {
+    bounds.before_start = shard.before_first;
+  }
   return bounds;
 }
 
@@ -180,7 +183,9 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
     return !bounds.last_append || bounds.last_append == request.after;
   }
   // What was trimmed cannot be compared.
-  if (request.from == bounds.start) return true;
+  if (request.from == bounds.start) {
+    return !bounds.before_start || bounds.before_start == request.after;
+  }
   const auto time = replica_.log().append_time_at(request.shard, Offset(request.from.value() - 1));
   return !time || time == request.after;
 }

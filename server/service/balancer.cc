@@ -222,7 +222,7 @@ std::string Balancer::why_no_move(const net::RoutingTable& table) const {
   const auto [idlest, busiest] = std::ranges::minmax(groups, {}, &GroupWeight::load);
   if (busiest.load < kLoadLeast) {
     return fmt::format(
-        "nothing needs to move: no group has a load above {}, and shards move from {} on",
+        "nothing needs to move: the busiest group takes {}, and the balance begins at {}",
         rate_text(busiest.load), rate_text(kLoadLeast));
   }
   const double mean = sum / static_cast<double>(groups.size());
@@ -245,6 +245,19 @@ wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaG
   const std::vector<std::string> waits = obstacles(*table);
   state.set_acts(state.on() && waits.empty());
   for (const std::string& why : waits) state.add_remarks("no shard moves yet: " + why);
+  const std::map<GroupId, NodeId> leaders = known_.last.leaders();
+  for (const GroupWeight& group : group_weights(*table)) {
+    wire::GroupLoad& out = *state.add_groups();
+    out.set_group(group.group.value());
+    out.set_load(static_cast<std::uint64_t>(group.load));
+    if (leaders.contains(group.group)) out.set_leader(leaders.at(group.group).value());
+    for (const wire::NodeLoad& node : known_.last.nodes) {
+      const auto& replicas = node.replicas();
+      if (std::ranges::find(replicas, out.group(), &wire::ReplicaLoad::group) != replicas.end()) {
+        out.add_nodes(node.node());
+      }
+    }
+  }
   for (const MoveBook::Move& move : meta.moves().moves()) {
     wire::BalanceMove& out = *state.add_done();
     out.set_stream(move.stream);

@@ -30,6 +30,8 @@ namespace {
 // How long this node's replica may take, and then the leader.
 constexpr std::int64_t kLocalUs = 1'000'000;
 constexpr std::int64_t kRelayUs = 5'000'000;
+// The client must hear which group is silent before it gives up, or it would blame this node.
+constexpr std::int64_t kBeforeDeadlineUs = 100'000;
 
 template <class Body>
 ShardKey key_of(const Body& body) {
@@ -64,10 +66,13 @@ Errc code_of(const Answer& answer) { return static_cast<Errc>(answer.response.fa
 // As if this node's own replica had given it.
 Answer answer_of(net::CallResult result, GroupId group) {
   if (result.error && (!result.response.has_failure() || result.error->may_retry())) {
-    return failure(
-        Error(Errc::kUnavailable,
-              fmt::format("group {}, which has records of this shard, does not answer: {}",
-                          group.value(), result.error->message())));
+    Answer silent =
+        failure(Error(Errc::kUnavailable,
+                      fmt::format("group {}, which has records of this shard, does not answer: {}",
+                                  group.value(), result.error->message())));
+    // A last attempt without time would blame the wrong group.
+    silent.response.mutable_failure()->set_retry_ms(2 * kBeforeDeadlineUs / 1000);
+    return silent;
   }
   Answer answer{.response = std::move(result.response), .payload = {}};
   std::size_t at = 0;
@@ -137,8 +142,8 @@ class Walk : public std::enable_shared_from_this<Walk> {
     call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
       then(answer_of(std::move(result), group));
     };
-    router_.ask(std::move(call),
-                std::clamp<std::int64_t>(deadline_ - router_.now().monotonic_us, 1, kRelayUs));
+    const std::int64_t left = deadline_ - kBeforeDeadlineUs - router_.now().monotonic_us;
+    router_.ask(std::move(call), std::clamp<std::int64_t>(left, 1, kRelayUs));
   }
 
   // Asks the newest section for its offsets. Replies at once if that fails.
@@ -254,8 +259,9 @@ class Walk : public std::enable_shared_from_this<Walk> {
                                                          answer.response.failure().message())));
           }
           // If this one is empty, the start lies in a later one.
-          if (std::max(before, answer.response.trim().start_offset()) >= end)
-            return trim_from(index + 1);
+          // It is empty, too, if it ends below `before`: its last records were lost.
+          const std::uint64_t start = answer.response.trim().start_offset();
+          if (end != UINT64_MAX && (start >= end || start < before)) return trim_from(index + 1);
           respond_(std::move(answer));
         });
   }

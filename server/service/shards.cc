@@ -185,13 +185,17 @@ class Move : public std::enable_shared_from_this<Move> {
     call.done = [self = shared_from_this(), group,
                  then = std::move(then)](const net::CallResult& result) {
       if (!result.error) return then(result.response);
-      self->respond_(failure(Error(result.error->may_retry() || result.error->outcome_unknown()
-                                       ? Errc::kUnavailable
-                                       : result.error->code(),
-                                   fmt::format("group {} is not ready for the move: {}",
-                                               group.value(), result.error->message()))));
+      Answer refused = failure(Error(result.error->may_retry() || result.error->outcome_unknown()
+                                         ? Errc::kUnavailable
+                                         : result.error->code(),
+                                     fmt::format("group {} is not ready for the move: {}",
+                                                 group.value(), result.error->message())));
+      // A last attempt without time would blame the wrong group.
+      refused.response.mutable_failure()->set_retry_ms(2 * kBeforeDeadlineUs / 1000);
+      self->respond_(std::move(refused));
     };
-    router_.ask(std::move(call), kOfferLimitUs);
+    const std::int64_t left = deadline_ - kBeforeDeadlineUs - router_.now().monotonic_us;
+    router_.ask(std::move(call), std::clamp<std::int64_t>(left, 1, kOfferLimitUs));
   }
 
   void offer(const wire::OffsetsReply& end) {

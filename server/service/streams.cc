@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -137,6 +138,27 @@ void add_older(const Router& router, ShardKey shard,
   });
 }
 
+// Replaces the shards of the reply by a page of their sections.
+void list_sections(const net::StreamRoute& stream, std::uint32_t from,
+                   wire::DescribeStreamReply& reply) {
+  std::map<std::uint32_t, GroupId> groups;
+  for (const wire::ShardPlacement& shard : reply.stream().shards()) {
+    const ShardKey key{.stream = stream.id, .shard = ShardNumber(shard.shard())};
+    for (const net::Section& section : stream.sections(key.shard)) {
+      groups.emplace(net::stored_key(key, section.number).shard.value(), section.group);
+    }
+  }
+  auto& listed = *reply.mutable_stream()->mutable_shards();
+  listed.Clear();
+  auto next = groups.lower_bound(from);
+  for (; next != groups.end() && std::cmp_less(listed.size(), kShardsPerStreamMax); ++next) {
+    wire::ShardPlacement& placement = *listed.Add();
+    placement.set_shard(next->first);
+    placement.set_group(next->second.value());
+  }
+  reply.set_more(next != groups.end());
+}
+
 // As the catalogue is known here.
 void describe_known(const Router& router, const wire::DescribeStreamRequest& request,
                     Respond respond) {
@@ -156,26 +178,30 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
   description->respond = std::move(respond);
   wire::DescribeStreamReply& reply = *description->answer.response.mutable_describe_stream();
   encode_stream(*stream, *reply.mutable_stream());
-  description->open = stream->shards.size() + 1;
-  description->trouble_bytes_max =
-      kTroubleBytesMax / std::max<std::size_t>(1, stream->shards.size());
+  const bool whole = !request.has_sections_from();
+  if (!whole) list_sections(*stream, request.sections_from(), reply);
+  const auto count = static_cast<std::size_t>(reply.stream().shards_size());
+  description->open = count + 1;
+  description->trouble_bytes_max = kTroubleBytesMax / std::max<std::size_t>(1, count);
   // All messages exist before the first group answers.
-  for (std::size_t i = 0; i < stream->shards.size(); ++i) reply.add_shards();
-  for (std::size_t i = 0; i < stream->shards.size(); ++i) {
-    wire::ShardStatus& status = *reply.mutable_shards(static_cast<int>(i));
-    status.set_shard(static_cast<std::uint32_t>(i));
-    status.set_group(stream->shards[i].value());
-    const ShardKey key{.stream = stream->id, .shard = ShardNumber(static_cast<std::uint32_t>(i))};
-    const ShardKey stored = net::stored_key(key, stream->newest(key.shard).number);
-    const bool has_older = stream->sections(key.shard).size() > 1;
-    const auto sent = router.on_group(
-        stream->shards[i], [&router, description, &status, stored, has_older](DataGroup& group) {
-          const auto outcome = group.shard_status(stored);
-          if (!outcome) description->note_refusal(status.shard(), outcome.error());
-          encode_status(outcome, description->trouble_bytes_max, status);
-          if (!outcome || !has_older) return description->one_done();
-          add_older(router, net::shard_of(stored), description, status);
-        });
+  for (const wire::ShardPlacement& placement : reply.stream().shards()) {
+    wire::ShardStatus& status = *reply.add_shards();
+    status.set_shard(placement.shard());
+    status.set_group(placement.group());
+  }
+  for (wire::ShardStatus& status : *reply.mutable_shards()) {
+    const ShardKey key{.stream = stream->id, .shard = ShardNumber(status.shard())};
+    const ShardKey stored = whole ? net::stored_key(key, stream->newest(key.shard).number) : key;
+    const bool has_older = whole && stream->sections(key.shard).size() > 1;
+    const auto sent =
+        router.on_group(GroupId(status.group()),
+                        [&router, description, &status, stored, has_older](DataGroup& group) {
+                          const auto outcome = group.shard_status(stored);
+                          if (!outcome) description->note_refusal(status.shard(), outcome.error());
+                          encode_status(outcome, description->trouble_bytes_max, status);
+                          if (!outcome || !has_older) return description->one_done();
+                          add_older(router, net::shard_of(stored), description, status);
+                        });
     if (!sent) {
       description->note_refusal(status.shard(), sent.error());
       if (sent.error().leader) {

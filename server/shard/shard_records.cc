@@ -216,6 +216,7 @@ std::string encode_shard_record(const Shard& shard) {
   }
   record.set_first(shard.first.value());
   record.set_after_us(shard.after);
+  record.set_before_first_us(shard.before_first);
   if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
   return record.SerializeAsString();
 }
@@ -242,6 +243,7 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   }
   shard.first = Offset(record.first());
   shard.after = record.after_us();
+  shard.before_first = record.before_first_us();
   if (record.has_successor()) shard.successor = decode_section(record.successor());
   return {};
 }

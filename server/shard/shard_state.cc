@@ -247,7 +247,8 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
               .retention_bytes = open.retention_bytes(),
               .producers = ProducerTable(sessions_max_),
               .first = Offset(open.start()),
-              .after = body.after_us()};
+              .after = body.after_us(),
+              .before_first = body.last_append_us()};
   const auto wrong = [] { return fail(Errc::kCorrupt, "a shard comes with a wrong producer"); };
   if (body.evicted_producer() < 0) return wrong();
   if (body.has_evicted_producer()) {

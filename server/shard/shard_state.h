@@ -54,6 +54,8 @@ struct Shard {
   // As in net::Section.
   Offset first{};
   TimeUs after = 0;
+  // Append time of the record before `first`; 0 if there is none, or it is unknown.
+  TimeUs before_first = 0;
   // Set once it is sealed. It begins at `next`, unless a recovery has lost the records between.
   std::optional<net::Section> successor{};
   friend bool operator==(const Shard&, const Shard&) = default;

@@ -106,6 +106,7 @@ class BusyClient final : public Client {
     return none();
   }
   Result<std::vector<StreamDescription>> list_streams() override { return none(); }
+  Result<StreamDescription> describe_sections(std::string_view /*name*/) override { return none(); }
   Result<StreamDescription> describe_stream(std::string_view /*name*/) override { return none(); }
   Result<Offset> trim(std::string_view /*stream*/, ShardNumber /*shard*/,
                       Offset /*before*/) override {

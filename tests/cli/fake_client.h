@@ -73,6 +73,9 @@ class FakeClient final : public Client {
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;
   Result<std::vector<StreamDescription>> list_streams() override;
   Result<StreamDescription> describe_stream(std::string_view name) override;
+  Result<StreamDescription> describe_sections(std::string_view name) override {
+    return describe_stream(name);
+  }
   Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) override;
   Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) override;
   Result<void> delete_stream(std::string_view name) override;

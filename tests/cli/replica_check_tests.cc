@@ -1,7 +1,5 @@
 // `logctl verify --cluster` on nodes that are in memory.
 
-#include "cli/cluster_verify.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -13,6 +11,7 @@
 #include <string>
 #include <utility>
 
+#include "cli/cluster_verify.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -82,6 +81,25 @@ TEST_F(ReplicaCheckTest, SaysWhatCouldNotBeCompared) {
   }
   EXPECT_THAT(result.shards[0].reports, HasSubstr("node 2: at offset 3"));
   EXPECT_THAT(result.shards[1].reports, HasSubstr("node 3: group 4 is halted"));
+}
+
+// The chain value is handed over at a move, so the newest section agrees whatever an older one has.
+TEST_F(ReplicaCheckTest, ComparesEverySectionOfAMovedShard) {
+  for (FakeClient& node : nodes_) {
+    StreamDescription::Shard newest = shard(node, 1);
+    newest.number = ShardNumber(10'001);
+    newest.start = Offset(7);
+    newest.next = Offset(9);
+    node.streams.find("app")->second.description.shards.push_back(newest);
+  }
+  ASSERT_EQ(check().shards.size(), 2U);
+  EXPECT_EQ(check().shards[1].records, 9U);
+  set_head(nodes_[2], 1, 7, "x");
+  EXPECT_FALSE(check().shards[1].records);
+  EXPECT_TRUE(check().shards[1].difference);
+  shard(nodes_[2], 1).unavailable = Error(Errc::kHalted, "group 4 is halted");
+  EXPECT_FALSE(check().shards[1].records);
+  EXPECT_THAT(check().shards[1].reports, HasSubstr("node 3: group 4 is halted"));
 }
 
 TEST_F(ReplicaCheckTest, LeavesOutAStreamThatWasDeleted) {

@@ -54,6 +54,11 @@ TEST(MovedShard, IsOneShardForEveryVerbAlsoAfterARestartAndARestore) {
   ASSERT_NO_FATAL_FAILURE(wander(node));
   EXPECT_THAT(node.logctl({"shards", "ls"}).out, ContainsRegex("app/0 +1 +1 .*/s .*1,2,3"));
   EXPECT_THAT(node.logctl({"balance"}).out, HasSubstr("app/0 moved from group 3 to 1: by hand"));
+  EXPECT_THAT(node.errors(), HasSubstr("app/0 moved from group 3 to 1: by hand"));
+  EXPECT_THAT(node.logctl({"shards", "ls", "app/0"}).out, HasSubstr("app/0"));
+  EXPECT_THAT(node.logctl({"shards", "ls", "app/1"}).err, HasSubstr("has no shard 1"));
+  EXPECT_THAT(node.logctl({"verify", "--cluster"}).err, HasSubstr("1 shard, 400 records"));
+  EXPECT_EQ(node.logctl({"balance", "off", "--dry-run"}).exit_code, 2);
   EXPECT_THAT(node.logctl({"balance", "off"}).out, HasSubstr("is off"));
   expect_whole(node, 0);
   ASSERT_EQ(node.logctl({"streams", "trim", "app/0", "--before", "150", "--yes"}).exit_code, 0);
@@ -73,6 +78,18 @@ TEST(MovedShard, IsOneShardForEveryVerbAlsoAfterARestartAndARestore) {
   ASSERT_EQ(again.logctl({"shards", "move", "app/0", "--to", "2"}).exit_code, 0);
   ASSERT_EQ(again.logctl({"append", "app"}, "more\n").exit_code, 0);
   EXPECT_EQ(again.logctl({"read", "app/0", "--from", "399", "-o", "cat"}).out, "line 399\nmore\n");
+}
+
+TEST(MovedShard, IsVerifiedAlsoIfItsStreamHasMoreSectionsThanOneReply) {
+  Node node;
+  ASSERT_TRUE(node.start()) << node.errors();
+  ASSERT_EQ(node.logctl({"streams", "create", "app", "--shards", "1024"}).exit_code, 0);
+  for (const char* group : {"1", "2", "3"}) {
+    ASSERT_EQ(node.logctl({"append", "app", "--key", "k"}, lines_of(0, 10)).exit_code, 0);
+    const std::string shard = node.logctl({"tail", "app", "-n", "1", "--format", "app/%p"}).out;
+    ASSERT_EQ(node.logctl({"shards", "move", shard, "--to", group}).exit_code, 0) << shard;
+  }
+  EXPECT_THAT(node.logctl({"verify", "--cluster"}).err, HasSubstr("1,024 shards, 30 records"));
 }
 
 }  // namespace

@@ -134,6 +134,18 @@ TEST_F(Moves, AShardContinuesElsewhereAndBackAndIsReadAsOne) {
   EXPECT_FALSE(move(first).response.shards().move().moved());
 }
 
+TEST_F(Moves, ACursorOfAnotherHistoryIsRefusedAtTheBeginningOfASection) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const TimeUs time = append(3).append_time_us();
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  append(2);
+  wire::Request request = testing::read_request(stream, 0, 3);
+  request.mutable_read()->set_after_us(time);
+  EXPECT_EQ(inner().call(leader(other), request).response.read().batches_size(), 1);
+  request.mutable_read()->set_after_us(time - 1);
+  EXPECT_EQ(code_of(inner().call(leader(other), request)), Errc::kOtherHistory);
+}
+
 TEST_F(Moves, TheOldGroupSendsClientsOnWithoutNamingALeaderForItself) {
   ASSERT_NO_FATAL_FAILURE(serve());
   ASSERT_NE(leader(first), leader(other));
@@ -275,6 +287,13 @@ TEST_F(Balance, SaysWhatItWouldDoThenDoesItAndStops) {
   load_for(100);
   EXPECT_EQ(state().done_size(), 0);
   EXPECT_EQ(state().next_size(), 2);
+  const wire::BalanceState uneven = state();
+  ASSERT_EQ(uneven.groups_size(), 2);
+  for (const wire::GroupLoad& each : uneven.groups()) {
+    EXPECT_EQ(each.load() > 0, GroupId(each.group()) == first);
+    EXPECT_EQ(each.leader(), 1U);
+    EXPECT_THAT(each.nodes(), ElementsAre(1U));
+  }
 
   cluster.node(0).disk_use = {81, 100};
   load_for(11);
