@@ -220,11 +220,7 @@ void RecordSender::run() {
     if (const auto* record = std::get_if<ReadRecord>(&*item)) {
       take(*record);
     } else if (const auto* gap = std::get_if<Gap>(&*item)) {
-      if (!piece_.empty()) flush(cursor_before(*gap));
-      tell("gap", gap_json(*gap));
-      if (!options_.events && unreadable_text(*item)) {
-        exchange_.write(fmt::format("{{\"gap\":{}}}\n", gap_json(*gap)));
-      }
+      take(*gap);
     } else {
       rest(std::get<Tail::Idle>(*item));
     }
@@ -236,6 +232,13 @@ void RecordSender::run() {
     exchange_.write(json::serialize(line) + "\n");
   }
   exchange_.end();
+}
+
+void RecordSender::take(const Gap& gap) {
+  if (!piece_.empty()) flush(cursor_before(gap));
+  tell("gap", gap_json(gap));
+  if (options_.events || !unreadable_text(gap)) return;
+  exchange_.write(fmt::format("{{\"gap\":{}}}\n", gap_json(gap)));
 }
 
 std::string RecordSender::cursor_before(const Gap& gap) const {

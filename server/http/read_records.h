@@ -61,6 +61,7 @@ class RecordSender {
   [[nodiscard]] bool enough() const { return options_.limit && sent_ >= *options_.limit; }
 
   void take(const ReadRecord& record);
+  void take(const Gap& gap);
   // Sends the records so far. A client that loses the connection continues after `cursor`.
   void flush(std::string_view cursor);
   void tell(std::string_view event, std::string_view data);

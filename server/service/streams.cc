@@ -159,6 +159,31 @@ void list_sections(const net::StreamRoute& stream, std::uint32_t from,
   reply.set_more(next != groups.end());
 }
 
+// Fills in `status`, which names a shard and its group. Unless `whole`, it names one section.
+void describe_shard(const Router& router, const net::StreamRoute& stream, bool whole,
+                    const std::shared_ptr<Description>& description, wire::ShardStatus& status) {
+  const ShardKey key{.stream = stream.id, .shard = ShardNumber(status.shard())};
+  const ShardKey stored = whole ? net::stored_key(key, stream.newest(key.shard).number) : key;
+  const bool has_older = whole && stream.sections(key.shard).size() > 1;
+  const auto sent = router.on_group(GroupId(status.group()), [&router, description, &status, stored,
+                                                              has_older](DataGroup& group) {
+    const auto outcome = group.shard_status(stored);
+    if (!outcome) description->note_refusal(status.shard(), outcome.error());
+    encode_status(outcome, description->trouble_bytes_max, status);
+    if (!outcome || !has_older) return description->one_done();
+    add_older(router, net::shard_of(stored), description, status);
+  });
+  if (!sent) {
+    description->note_refusal(status.shard(), sent.error());
+    if (sent.error().leader) {
+      status.set_elsewhere(true);
+    } else {
+      encode_unavailable(sent.error(), description->trouble_bytes_max, status);
+    }
+    description->one_done();
+  }
+}
+
 // As the catalogue is known here.
 void describe_known(const Router& router, const wire::DescribeStreamRequest& request,
                     Respond respond) {
@@ -190,27 +215,7 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
     status.set_group(placement.group());
   }
   for (wire::ShardStatus& status : *reply.mutable_shards()) {
-    const ShardKey key{.stream = stream->id, .shard = ShardNumber(status.shard())};
-    const ShardKey stored = whole ? net::stored_key(key, stream->newest(key.shard).number) : key;
-    const bool has_older = whole && stream->sections(key.shard).size() > 1;
-    const auto sent =
-        router.on_group(GroupId(status.group()),
-                        [&router, description, &status, stored, has_older](DataGroup& group) {
-                          const auto outcome = group.shard_status(stored);
-                          if (!outcome) description->note_refusal(status.shard(), outcome.error());
-                          encode_status(outcome, description->trouble_bytes_max, status);
-                          if (!outcome || !has_older) return description->one_done();
-                          add_older(router, net::shard_of(stored), description, status);
-                        });
-    if (!sent) {
-      description->note_refusal(status.shard(), sent.error());
-      if (sent.error().leader) {
-        status.set_elsewhere(true);
-      } else {
-        encode_unavailable(sent.error(), description->trouble_bytes_max, status);
-      }
-      description->one_done();
-    }
+    describe_shard(router, *stream, whole, description, status);
   }
   description->one_done();
 }

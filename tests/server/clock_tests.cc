@@ -11,7 +11,6 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -36,7 +35,7 @@ using testing::NodeTest;
 using testing::read_request;
 
 constexpr std::int64_t kHour = 3'600'000'000;
-constexpr std::int64_t kYear = 365 * 24 * kHour;
+constexpr std::int64_t kYear = kHour * 24 * 365;
 
 // What a merging reader sends to a shard that it has nothing of.
 wire::Request close_request(std::uint64_t stream, std::uint32_t shard, TimeUs target) {
