@@ -211,7 +211,10 @@ void SafetyChecks::look_at_promise(SimNode& node, const server::Replica& replica
   const bool replaced =
       core.last().index < seen.promised.index || (kept && *kept != seen.promised.term);
   const bool for_good = replaced && promised_for_good(group, seen);
-  if (replaced && !for_good && core.term() > seen.promised_in && overruled(replica, seen)) {
+  // A repair learns this from a later leader, before the replica takes that leader's term.
+  const bool excluded = replaced && groups_[group].committed.excludes(seen.promised);
+  const bool outdated = replaced && core.term() > seen.promised_in && overruled(replica, seen);
+  if (!for_good && (excluded || outdated)) {
     // A later leader replaces what was never committed: perhaps by entries of an earlier term, one
     // at a time; and a crash may come between the end of the old ones and the new ones.
     seen.promised = {.term = core.term_at(applied).value_or(Term()), .index = applied};
