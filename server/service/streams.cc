@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
@@ -163,8 +164,15 @@ void list_sections(const net::StreamRoute& stream, std::uint32_t from,
 void describe_shard(const Router& router, const net::StreamRoute& stream, bool whole,
                     const std::shared_ptr<Description>& description, wire::ShardStatus& status) {
   const ShardKey key{.stream = stream.id, .shard = ShardNumber(status.shard())};
-  const ShardKey stored = whole ? net::stored_key(key, stream.newest(key.shard).number) : key;
-  const bool has_older = whole && stream.sections(key.shard).size() > 1;
+  ShardKey stored = key;
+  bool has_older = false;
+  if (whole) {
+    // A replica here may know of a move that the catalogue here does not.
+    const std::vector<net::Section> sections = router.sections(stream, key.shard);
+    stored = net::stored_key(key, sections.back().number);
+    has_older = sections.size() > 1;
+    status.set_group(sections.back().group.value());
+  }
   const auto sent = router.on_group(GroupId(status.group()), [&router, description, &status, stored,
                                                               has_older](DataGroup& group) {
     const auto outcome = group.shard_status(stored);
