@@ -61,7 +61,9 @@ bool Losses::any_missing() const {
     if (each->state() != SimNode::State::kServing) return false;
     return std::ranges::any_of(each->host()->replicas(), [this](const server::Replica* replica) {
       const raft::Core& core = replica->core();
-      const std::vector<ReplicaId>& voters = core.membership_at(core.commit()).voters;
+      const raft::Membership& members = core.membership_at(core.commit());
+      // A voter that is alone gives the vote to two learners at once.
+      const auto voters = members.voters.size() == 1 ? members.members() : members.voters;
       return core.role() == raft::Role::kLeader &&
              std::ranges::any_of(voters, [this](const ReplicaId& voter) { return lost(voter); });
     });
