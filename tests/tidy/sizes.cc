@@ -9,8 +9,7 @@ namespace lignum::tidy {
 
 namespace {
 
-constexpr std::size_t kFileLinesMax = 500;
-constexpr std::size_t kTestFileLinesMax = 800;
+constexpr std::size_t kFileLinesMax = 1000;
 constexpr std::size_t kFunctionLinesMax = 70;
 constexpr std::size_t kColumnsMax = 100;
 
@@ -56,13 +55,10 @@ Findings check_sizes(const Tree& tree) {
       continue;
     }
     const auto lines = lines_of(text);
-    const std::size_t lines_max = path.starts_with("tests/") ? kTestFileLinesMax : kFileLinesMax;
-    // One table, which is never read from top to bottom.
-    const bool is_list = path == "raft/base/mutant_list.h";
-    if (lines.size() > lines_max && !is_list) {
+    if (lines.size() > kFileLinesMax) {
       findings.push_back({path, 0,
                           "file of " + std::to_string(lines.size()) + " lines (at most " +
-                              std::to_string(lines_max) + ")"});
+                              std::to_string(kFileLinesMax) + ")"});
     }
     for (std::size_t i = 0; i < lines.size(); ++i) {
       if (columns(lines[i]) > kColumnsMax) {

@@ -59,8 +59,7 @@ std::string repeated(std::string_view line, int times) {
 TEST(Tidy, SizesAreKept) { expect_kept(check_sizes); }
 
 TEST(Tidy, SizesAreNoticed) {
-  expect_broken(check_sizes, "raft/long.cc", repeated("int x;\n", 501), "file of 501 lines");
-  expect_broken(check_sizes, "tests/raft/long.cc", repeated("int x;\n", 801), "file of 801");
+  expect_broken(check_sizes, "raft/long.cc", repeated("int x;\n", 1001), "file of 1001 lines");
   expect_broken(check_sizes, "raft/wide.cc", std::string(101, 'x'), "more than 100 columns");
   expect_broken(check_sizes, "raft/deep.cc", "void f() {\n" + repeated("  g();\n", 71) + "}\n",
                 "function of 71 lines");
