@@ -22,7 +22,7 @@ Result<LogId> Core::State::propose(Entry entry) {
   const Leader* const leader = leading();
   if (leader == nullptr) return fail(Errc::kNotLeader, "this replica does not lead its group");
   if (leader->transferring()) return fail(Errc::kNotLeader, "the leader is handing its group over");
-  if (!leader->has_room(options, entry)) {
+  if (!leader->has_room(options, entry.payload.size())) {
     return fail(Errc::kOverloaded, "too many bytes of this group wait to be committed; retry");
   }
   return accept(std::move(entry));

@@ -1,6 +1,7 @@
 #include "raft/core.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -420,6 +421,11 @@ bool Core::alone() const {
 }
 
 bool Core::damaged() const { return state_->damaged; }
+bool Core::has_room(std::size_t payload_bytes) const {
+  const Leader* const leader = std::as_const(*state_).leading();
+  return leader == nullptr || leader->has_room(state_->options, payload_bytes);
+}
+
 bool Core::transferring() const {
   const Leader* const leader = std::as_const(*state_).leading();
   return leader != nullptr && leader->transferring();

@@ -93,6 +93,9 @@ class Core {
   // Errors: kNotLeader (not the leader, or leadership is being transferred), kOverloaded (more than
   // Options::uncommitted_bytes_max would be uncommitted).
   Result<LogId> propose(Entry entry);
+  // False if propose() would fail with kOverloaded for an entry with a payload of this size. The
+  // next commit makes room.
+  [[nodiscard]] bool has_room(std::size_t payload_bytes) const;
 
   // Leader only. Appends a configuration, which is in force at once (thesis 4.1). A change of
   // learners takes one entry. A change of voters takes a joint configuration, and a second entry

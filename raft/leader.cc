@@ -97,9 +97,10 @@ void plan_send(const Context& core, const ReplicaId& to, Progress& progress,
 
 // ---------------------------------------------------------------- entries that are not committed
 
-bool Leader::has_room(const Options& options, const Entry& entry) const {
-  const bool full = uncommitted_bytes_ + weight_of(entry) > options.uncommitted_bytes_max ||
-                    buggify(Buggify::kRaftProposalRefused);
+bool Leader::has_room(const Options& options, std::size_t payload_bytes) const {
+  const bool full =
+      uncommitted_bytes_ + kEntryOverheadBytes + payload_bytes > options.uncommitted_bytes_max ||
+      buggify(Buggify::kRaftProposalRefused);
   // A single entry above the limit is accepted if nothing else is uncommitted. So every batch can
   // be appended.
   return uncommitted_.empty() || !full;

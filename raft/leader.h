@@ -53,7 +53,7 @@ class Leader {
 
   // ---- Entries that are not committed. They are bounded by Options::uncommitted_bytes_max.
 
-  [[nodiscard]] bool has_room(const Options& options, const Entry& entry) const;
+  [[nodiscard]] bool has_room(const Options& options, std::size_t payload_bytes) const;
   void on_appended(const Entry& entry);
   void on_committed(Index commit);
   [[nodiscard]] std::size_t uncommitted_bytes() const { return uncommitted_bytes_; }

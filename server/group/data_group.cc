@@ -8,13 +8,16 @@
 #include <deque>
 #include <expected>
 #include <functional>
+#include <iterator>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <variant>
 #include <vector>
 
+#include "net/routing/sections.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -22,6 +25,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "raft/output.h"
 #include "server/base/ports.h"
 #include "server/base/waiters.h"
 #include "server/group/group.h"
@@ -66,11 +70,12 @@ AdmissionRequest admission_request(const AppendRequest& request) {
           .kept_from = request.kept_from};
 }
 
-AppendOutcome duplicate_of(const ProducedBatch& original) {
+AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> start) {
   return {.base_offset = original.base_offset,
           .append_time = original.append_time,
           .shard_chain = original.chain,
-          .duplicate = true};
+          .duplicate = true,
+          .start = start};
 }
 
 }  // namespace
@@ -80,7 +85,7 @@ DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
                      Router& router, DataGroupHooks hooks)
     : Group(std::move(parts), applied, std::move(state), ports, hooks.damaged),
       sizes_(sizes),
-      appended_(router.appended()),
+      router_(router),
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
       admission_(*state_),
@@ -140,6 +145,7 @@ void DataGroup::on_admitting() {
   coordinator_.begin();
   settle();
   hooks_.leads();
+  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us);
 }
 
 void DataGroup::on_leadership_lost() {
@@ -151,78 +157,155 @@ void DataGroup::on_leadership_lost() {
 }
 
 void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
-  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  if (mover_.holds_appends()) {
-    return reply(refuse(Errc::kUnavailable,
-                        "the group was recovered, and takes appends once group "
-                        "0 has answered for 10 s; retry"));
+  if (!request.keeps_order && !replica_.admitting()) {
+    return reply(std::unexpected(not_admitting()));
   }
-  if (!queue_.empty() || buggify(Buggify::kServerAppendQueued)) {
-    return enqueue(std::move(request), std::move(reply));
+  const bool is_first = queue_.empty();
+  queued_bytes_ += request.batch.size();
+  queue_.push_back({.request = std::move(request), .reply = std::move(reply)});
+  if (!is_first) return;
+  if (buggify(Buggify::kServerAppendQueued)) {
+    return replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
+  }
+  drain_queue();
+  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us + kSweepUs);
+}
+
+bool DataGroup::is_in_transition(ShardKey shard) const {
+  if (!replica_.admitting()) {
+    // A new leader is known to clients before it has applied its no-op.
+    return replica_.core().role() == raft::Role::kLeader && !replica_.halted() &&
+           replica_.refusal().code() != Errc::kShuttingDown;
+  }
+  // A transfer of leadership may be given up.
+  if (replica_.core().transferring() || mover_.holds_appends()) return true;
+  return state_->find(shard) == nullptr ? !hooks_.is_deleted(shard.stream)
+                                        : admission_.is_sealing(shard);
+}
+
+void DataGroup::drain_queue() {
+  for (auto each = held_.begin(); each != held_.end();) {
+    if (is_in_transition(each->first)) {
+      ++each;
+      continue;
+    }
+    std::ranges::move(each->second | std::views::reverse, std::front_inserter(queue_));
+    each = held_.erase(each);
+  }
+  while (!queue_.empty() && serve_first()) {
+  }
+}
+
+DataGroup::Queued DataGroup::take_first() {
+  Queued first = std::move(queue_.front());
+  queue_.pop_front();
+  queued_bytes_ -= first.request.batch.size();
+  return first;
+}
+
+bool DataGroup::serve_first() {
+  const AppendRequest& request = queue_.front().request;
+  const auto reject = [this](Refusal refusal) {
+    take_first().reply(std::unexpected(std::move(refusal)));
+    return true;
+  };
+  if (request.keeps_order) {
+    if (held_.contains(request.shard) || is_in_transition(request.shard)) {
+      std::deque<Queued>& held = held_[request.shard];
+      held.push_back(std::move(queue_.front()));
+      queue_.pop_front();
+      return true;
+    }
+    const Shard* const shard = state_->find(request.shard);
+    if (shard != nullptr && shard->successor) {
+      forward(take_first(), *shard->successor);
+      return true;
+    }
+  }
+  if (!replica_.admitting()) return reject(not_admitting());
+  if (mover_.holds_appends()) {
+    return reject({.error = Error(Errc::kUnavailable,
+                                  "the group was recovered, and takes appends once group "
+                                  "0 has answered for 10 s; retry")});
   }
   const storage::Room room = replica_.room(request.batch.size());
   disk_full_ = room == storage::Room::kNoSpace;
-  switch (room) {
-    case storage::Room::kReady:
-      return admit(std::move(request), std::move(reply));
-    case storage::Room::kPreparing:
-      if (const auto stall = replica_.checkpoint_stall()) return reply(refuse(*stall));
-      return enqueue(std::move(request), std::move(reply));
-    case storage::Room::kNoSpace:
-    case storage::Room::kFailed:
-      return reply(refuse(replica_.room_error()));
+  if (room == storage::Room::kPreparing) {
+    if (const auto stall = replica_.checkpoint_stall()) return reject({.error = *stall});
+    replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
+    return false;
   }
+  if (room != storage::Room::kReady) return reject({.error = replica_.room_error()});
+  // The next entry that is applied ends both waits.
+  if (!replica_.core().has_room(request.batch.size() + kCommandReserveBytes) ||
+      !replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
+    return false;
+  }
+  Queued first = take_first();
+  admit(std::move(first.request), std::move(first.reply));
+  return true;
 }
 
-void DataGroup::enqueue(AppendRequest request, Reply<AppendOutcome> reply) {
-  const bool full = queued_bytes_ + request.batch.size() > kQueuedBytesMax;
-  if (full || buggify(Buggify::kServerQueueFull)) {
-    return reply(refuse(Errc::kOverloaded, "too many appends wait for a segment; retry"));
-  }
-  queued_bytes_ += request.batch.size();
-  queue_.push_back({.request = std::move(request), .reply = std::move(reply)});
-  replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
+void DataGroup::forward(Queued append, const net::Section& successor) {
+  append.request.shard = net::stored_key(net::shard_of(append.request.shard), successor.number);
+  const auto shared = std::make_shared<Queued>(std::move(append));
+  const auto sent = router_.on_group(successor.group, [shared](DataGroup& next) {
+    next.append(std::move(shared->request), std::move(shared->reply));
+  });
+  if (!sent) shared->reply(std::unexpected(sent.error()));
 }
 
-void DataGroup::drain_queue(const Now& now) {
-  while (!queue_.empty()) {
-    const std::size_t bytes = queue_.front().request.batch.size();
-    const bool late = queue_.front().request.deadline_monotonic_us <= now.monotonic_us;
-    const storage::Room room = late ? storage::Room::kPreparing : replica_.room(bytes);
-    const auto stall = replica_.checkpoint_stall();
-    if (!late && room == storage::Room::kPreparing && !stall) return;
-    Queued next = std::move(queue_.front());
-    queue_.pop_front();
-    queued_bytes_ -= bytes;
-    if (late) {
-      next.reply(refuse(Errc::kTimeout, "the disk prepared no segment in time"));
-    } else if (room == storage::Room::kPreparing) {
-      next.reply(refuse(*stall));
-    } else if (room == storage::Room::kReady) {
-      admit(std::move(next.request), std::move(next.reply));
-    } else {
-      disk_full_ = room == storage::Room::kNoSpace;
-      next.reply(refuse(replica_.room_error()));
+void DataGroup::sweep_queue(const Now& now) {
+  sweep_at_ = now.monotonic_us + kSweepUs;
+  // Replies are sent last, because they may append again.
+  std::vector<Reply<AppendOutcome>> ended;
+  const auto sweep = [&](std::deque<Queued>& appends) {
+    for (Queued& each : std::exchange(appends, {})) {
+      const AppendRequest& request = each.request;
+      if (request.deadline_monotonic_us <= now.monotonic_us ||
+          (request.abandoned && *request.abandoned) || buggify(Buggify::kServerAppendAbandoned)) {
+        queued_bytes_ -= request.batch.size();
+        ended.push_back(std::move(each.reply));
+      } else {
+        appends.push_back(std::move(each));
+      }
     }
+  };
+  for (auto& [shard, appends] : held_) sweep(appends);
+  std::erase_if(held_, [](const auto& each) { return each.second.empty(); });
+  sweep(queue_);
+  for (Reply<AppendOutcome>& reply : ended) {
+    reply(refuse(Errc::kTimeout,
+                 fmt::format("the append timed out in the queue of group {} and was not stored; "
+                             "retry",
+                             replica_.group().value())));
   }
 }
 
 void DataGroup::refuse_queue(const Refusal& refusal) {
-  std::deque<Queued> all = std::exchange(queue_, {});
+  auto held = std::exchange(held_, {});
+  std::deque<Queued> queued = std::exchange(queue_, {});
   if (!mutant(Mutant::kQueuedBytesLeak)) queued_bytes_ = 0;
-  for (Queued& each : all) each.reply(std::unexpected(refusal));
+  for (auto& [shard, appends] : held) {
+    for (Queued& each : appends) each.reply(std::unexpected(refusal));
+  }
+  for (Queued& each : queued) each.reply(std::unexpected(refusal));
+}
+
+std::optional<Offset> DataGroup::known_start(const AdmissionRequest& request) const {
+  const Shard* const shard = state_->find(request.shard);
+  const bool known =
+      shard != nullptr && (shard->start > shard->first || request.kept_from >= shard->first);
+  return known ? std::optional(shard->start) : std::nullopt;
 }
 
 void DataGroup::admit(AppendRequest request, Reply<AppendOutcome> reply) {
-  if (!replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
-    return reply(refuse(Errc::kOverloaded, "too many appends wait in this group; retry"));
-  }
   const AdmissionVerdict verdict = admission_.decide(admission_request(request));
   if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
     return propose_batch(std::move(request), std::move(reply), admitted->base_offset);
   }
   if (const auto* applied = std::get_if<DuplicateApplied>(&verdict)) {
-    return reply(duplicate_of(applied->original));
+    return reply(duplicate_of(applied->original, known_start(admission_request(request))));
   }
   if (const auto* in_flight = std::get_if<DuplicateInFlight>(&verdict)) {
     return await_original(in_flight->original, request, std::move(reply));
@@ -249,12 +332,14 @@ void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply,
   admission_.accepted(admission_request(request), base, *id);
   const auto waits = replica_.wait_for(
       *id, request.deadline_monotonic_us,
-      [this, shard = request.shard, base, reply = std::move(reply)](Fate fate) mutable {
+      [this, wanted = admission_request(request), base,
+       reply = std::move(reply)](Fate fate) mutable {
         if (fate != Fate::kApplied) return reply(std::unexpected(not_applied(fate)));
-        const Shard* state = state_->find(shard);
+        const Shard* state = state_->find(wanted.shard);
         reply(AppendOutcome{.base_offset = base,
                             .append_time = replica_.closed_time(),
-                            .shard_chain = state == nullptr ? Hash128{} : state->chain});
+                            .shard_chain = state == nullptr ? Hash128{} : state->chain,
+                            .start = known_start(wanted)});
       });
   CHECK(waits.has_value());
 }
@@ -270,7 +355,7 @@ void DataGroup::await_original(LogId original, const AppendRequest& request,
         judge.begin();
         const AdmissionVerdict verdict = judge.decide(wanted);
         if (const auto* applied = std::get_if<DuplicateApplied>(&verdict)) {
-          return reply(duplicate_of(applied->original));
+          return reply(duplicate_of(applied->original, known_start(wanted)));
         }
         // Five later batches of the same producer were applied meanwhile, or the shard went.
         reply(std::unexpected(not_applied(Fate::kUnknown)));
@@ -442,8 +527,8 @@ void DataGroup::answer_after(const Result<std::optional<LogId>>& last,
 void DataGroup::on_applied(const Entry& entry) {
   admission_.applied(entry);
   if (entry.header.kind == EntryKind::kBatch && replica_.admitting()) {
-    appended_.records += entry.header.record_count;
-    appended_.bytes += entry.payload.size();
+    router_.appended().records += entry.header.record_count;
+    router_.appended().bytes += entry.payload.size();
     load_.add(entry);
   }
   if (entry.header.kind == EntryKind::kCommand) {
@@ -454,10 +539,13 @@ void DataGroup::on_applied(const Entry& entry) {
     }
   }
   reader_.on_applied(entry);
+  // The queue is drained by the timer, because the replica is in the middle of applying.
+  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us);
 }
 
 std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
-  drain_queue(now);
+  if (has_queued() && now.monotonic_us >= sweep_at_) sweep_queue(now);
+  drain_queue();
   if (starts_untold_) forget_below_starts();
   // It wants to be called every second, as the next one does.
   std::int64_t next = retainer_.on_timer(now);
@@ -468,7 +556,7 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   if (const auto keeper_wants = members_.on_timer(now)) next = std::min(next, *keeper_wants);
   if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
   if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);
-  if (!queue_.empty()) next = std::min(next, now.monotonic_us + kRoomPollUs);
+  if (has_queued()) next = std::min(next, sweep_at_);
   return next;
 }
 

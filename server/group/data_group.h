@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -63,17 +64,23 @@ struct DataGroupHooks {
 //
 // The path of an append, one step per batch, without touching its records:
 //   admission -> base offset -> stamp -> propose -> (flush, commit, apply) -> reply
-// A refusal that depends on entries in flight is sent only after they are applied (rule A3). While
-// a segment is being prepared, appends wait in order, up to a limit. If the disk is full, appends
-// are refused with kNoSpace, and everything else continues.
+// A refusal that depends on entries in flight is sent only after they are applied (rule A3).
+//
+// A busy group never refuses an append, because a later one could overtake it. Appends wait in
+// order, until their deadlines, while a segment is being prepared or too much is uncommitted. The
+// queue has no limit of its own: its batches count in the memory of their connections, which stop
+// reading at their limits (docs/design/0023-back-pressure.md). If the disk is full, appends are
+// refused with kNoSpace, and everything else continues.
 //
 // Every ShardKey here is the stored key of a section (net/routing/sections.h).
 class DataGroup final : public Group {
  public:
-  // Limit for appends that wait for a segment. Further ones are refused with kOverloaded.
-  static constexpr std::size_t kQueuedBytesMax = std::size_t{32} << 20;
-  // How often the group checks whether there is room for waiting appends.
+  // How often the group checks whether a segment is ready for queued appends.
   static constexpr std::int64_t kRoomPollUs = 500;
+  // How often it looks for queued appends that are late or abandoned.
+  static constexpr std::int64_t kSweepUs = 50'000;
+  // Appends leave this much of the uncommitted window to commands, which do not queue.
+  static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
 
   // `state` contains all entries up to `applied`.
   DataGroup(ReplicaParts parts, const AppliedMark& applied, std::unique_ptr<ShardState> state,
@@ -136,8 +143,18 @@ class DataGroup final : public Group {
   void on_restored() override;
   std::optional<std::int64_t> on_timer(const Now& now) override;
 
-  void enqueue(AppendRequest request, Reply<AppendOutcome> reply);
-  void drain_queue(const Now& now);
+  [[nodiscard]] bool has_queued() const { return !queue_.empty() || !held_.empty(); }
+  // True while the shard takes no appends, but is about to take them or to pass them on.
+  [[nodiscard]] bool is_in_transition(ShardKey shard) const;
+  // Serves queued appends in order, until one has to wait for room.
+  void drain_queue();
+  // Serves the first append of queue_. Returns false if it has to wait for room.
+  [[nodiscard]] bool serve_first();
+  Queued take_first();
+  // Passes an append to the next section of its shard, or refuses it if that is not on this node.
+  void forward(Queued append, const net::Section& successor);
+  // Refuses the queued appends that are late or abandoned.
+  void sweep_queue(const Now& now);
   void refuse_queue(const Refusal& refusal);
   // Decides about an append and proposes it. The log has room for it.
   void admit(AppendRequest request, Reply<AppendOutcome> reply);
@@ -149,6 +166,8 @@ class DataGroup final : public Group {
   template <class T>
   void refuse_when_confirmed(std::int64_t deadline_monotonic_us, std::function<Refusal()> answer,
                              Reply<T> reply);
+  // The first offset that a shard keeps. Empty if it may lie in an older section.
+  [[nodiscard]] std::optional<Offset> known_start(const AdmissionRequest& request) const;
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
   // kUnsupported if a node does not understand the command, because its replica would halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
@@ -166,7 +185,7 @@ class DataGroup final : public Group {
   void forget_below_starts();
 
   StreamSizes& sizes_;
-  AppendCounters& appended_;
+  Router& router_;
   DataGroupHooks hooks_;
   // Owned by the base class.
   ShardState* const state_;
@@ -181,7 +200,12 @@ class DataGroup final : public Group {
   MemberKeeper members_;
   LeaderSpread spread_;
   std::deque<Queued> queue_;
+  // Appends that have left queue_ and wait for a shard in transition, so that they do not block
+  // other shards. They are older than those of the same shard in queue_. No list is empty.
+  std::map<ShardKey, std::deque<Queued>> held_;
+  // Of both.
   std::size_t queued_bytes_ = 0;
+  std::int64_t sweep_at_ = 0;
   // The last append that checked for room found the disk full.
   bool disk_full_ = false;
   // forget_below_starts() must still be done after the start.

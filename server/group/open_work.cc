@@ -46,6 +46,7 @@ OpenWork DataGroup::open_work() const {
   OpenWork work = replica_.open_work();
   work.reads_parked = reader_.parked();
   work.appends_queued = queue_.size();
+  for (const auto& [shard, appends] : held_) work.appends_queued += appends.size();
   work.queued_bytes = queued_bytes_;
   work.in_flight = admission_.in_flight();
   return work;

@@ -15,7 +15,7 @@ struct OpenWork {
   std::uint64_t reads_unconfirmed = 0;
   // Reads that wait for new records.
   std::uint64_t reads_parked = 0;
-  // Appends that wait for a segment.
+  // Appends that wait for room or for their shard.
   std::uint64_t appends_queued = 0;
   std::uint64_t queued_bytes = 0;
   // Batches and drops that are admitted and not applied yet.

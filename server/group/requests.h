@@ -87,6 +87,12 @@ struct AppendRequest {
   Comeback comeback = Comeback::kNewId;
   // As in AdmissionRequest.
   Offset kept_from{};
+  // For clients without sequence numbers, whose batches a refusal would reorder. The append waits
+  // for a shard that is being opened or sealed and for a change of leadership, and follows a moved
+  // shard to its next group on this node.
+  bool keeps_order = false;
+  // Once this is true, the append is dropped if it is still queued. May be null.
+  std::shared_ptr<const std::atomic<bool>> abandoned = {};
 };
 
 struct AppendOutcome {
@@ -94,6 +100,8 @@ struct AppendOutcome {
   TimeUs append_time = 0;
   Hash128 shard_chain;
   bool duplicate = false;
+  // The first offset that the shard keeps. Empty if it may lie in an older section.
+  std::optional<Offset> start = std::nullopt;
 };
 
 struct ReadRequest {

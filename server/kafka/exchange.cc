@@ -16,6 +16,7 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -194,13 +195,15 @@ std::int32_t Exchange::throttle_ms(RateLimits::Flow flow) const {
 }
 
 void Exchange::ask_node(wire::Request request, Payload payload,
-                        std::move_only_function<void(const wire::Response&)> then) {
+                        std::move_only_function<void(const wire::Response&)> then,
+                        std::optional<net::Section> section) {
   if (request.deadline_ms() == 0) request.set_deadline_ms(kAskWithin / net::kMillisecond);
   broker().serve({.request = std::move(request),
                   .payload = std::move(payload),
                   .caller = link_->caller,
                   .closed = link_->closed,
-                  .from_kafka = true},
+                  .from_kafka = true,
+                  .section = section},
                  back<Answer>([then = std::move(then)](std::optional<Answer> answer) mutable {
                    if (!answer) answer = failure(Error(Errc::kUnknownOutcome, "no reply"));
                    then(answer->response);

@@ -21,8 +21,10 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "net/wire/moment.h"
 #include "net/wire/rpc_session.h"
+#include "net/wire/server_session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -65,6 +67,12 @@ struct Link {
     // Later batches that may still be on their way.
     std::size_t followers = 0;
   };
+  // The section to which the unanswered batches of a shard were sent. Later batches take the same
+  // way, or they could overtake those that a move of the shard delays.
+  struct Route {
+    net::Section section;
+    std::size_t batches = 0;
+  };
 
   Broker& broker;
   // Limits and memory of all connections.
@@ -77,6 +85,12 @@ struct Link {
 
   Login login = Login::kNone;
   std::map<std::pair<ShardKey, ProducerId>, Hole> holes{};
+  std::map<ShardKey, Route> routes{};
+  // A route is out of date. The next Produce waits for the running ones, which ends all routes.
+  bool rerouting = false;
+  // Its share of Broker::orphaned, from the close of the connection until its last batch has ended.
+  const std::shared_ptr<net::MemoryBudget> all_orphaned = broker.orphaned;
+  net::MemoryShare orphaned{*all_orphaned};
   // A compressed batch was checked since the lane last served others.
   bool has_unpacked = false;
   // After a reply that was empty for lack of memory: no fetch begins before this monotonic time.
@@ -184,8 +198,10 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   void reply_with(std::vector<Payload> pieces) { own_reply_ = std::move(pieces); }
 
   // Serves a request of Lignum's own protocol on this node, with the rights of the client.
+  // `section` is that of Call.
   void ask_node(wire::Request request, Payload payload,
-                std::move_only_function<void(const wire::Response&)> then);
+                std::move_only_function<void(const wire::Response&)> then,
+                std::optional<net::Section> section = std::nullopt);
   // Sends one to the node that can serve it, and retries as `call` says. It is for the client's
   // user, unless it names Caller::kNode.
   void ask_cluster(net::Call call, net::Moment time_limit,

@@ -74,7 +74,7 @@ KafkaSession::~KafkaSession() {
 }
 
 bool KafkaSession::wants_read() const {
-  if (link_->hanging_up || waiting_.size() + running_.size() >= kOpenMax ||
+  if (link_->hanging_up || paused_ || waiting_.size() + running_.size() >= kOpenMax ||
       open_bytes_ >= kOpenBytesMax || output_.bytes() >= kOutputBytesMax) {
     return false;
   }
@@ -102,6 +102,14 @@ bool KafkaSession::is_memory_short() const {
   return !budget.has_room(budget.bytes_max() / 4);
 }
 
+// Busy producers would otherwise fill the memory, and commit() would close their connections.
+void KafkaSession::update_pause() {
+  account();
+  const net::MemoryBudget& budget = link_->shared->memory;
+  paused_ =
+      !running_.empty() && running_.back().produces && !budget.has_room(budget.bytes_max() / 2);
+}
+
 bool KafkaSession::advance() {
   link_->has_unpacked = false;
   for (Task& task : link_->inbox.collect()) task();
@@ -113,6 +121,7 @@ bool KafkaSession::advance() {
 }
 
 bool KafkaSession::receive() {
+  update_pause();
   if (!wants_read() || !input_.await(kLengthBytes)) return false;
   const auto size = load_be<std::int32_t>(input_.unread());
   if (!admit_size(input_.unread().subspan(kLengthBytes), size)) return false;
@@ -170,7 +179,7 @@ bool KafkaSession::start_next() {
   if (!running_.empty()) {
     const Running& last = running_.back();
     const bool overlaps = last.produces && waiting_.front().header.key == kProduceKey;
-    if (!overlaps || !last.exchange->passed_on()) return false;
+    if (!overlaps || link_->rerouting || !last.exchange->passed_on()) return false;
   }
   throttled_ = !is_within_rate(waiting_.front());
   if (throttled_) return false;
@@ -185,6 +194,10 @@ bool KafkaSession::is_within_rate(const Waiting& next) {
   const bool writes = next.header.key == kProduceKey;
   if (!writes && next.header.key != kFetchKey) return true;
   if (!writes && link_->broker.node.router.now().monotonic_us < link_->fetch_from_us) return false;
+  // Otherwise clients could queue batches without limit, by closing and connecting again.
+  if (writes && link_->all_orphaned->held() > link_->shared->memory.bytes_max() / 2) {
+    return false;
+  }
   return admit_bytes(link_->broker.node, link_->caller,
                      writes ? RateLimits::Flow::kWrite : RateLimits::Flow::kRead,
                      writes ? next.body.size() : 0) == 0;
@@ -296,6 +309,7 @@ bool KafkaSession::finished() const {
 void KafkaSession::close() {
   drain();
   link_->inbox.close();
+  if (!running_.empty() && running_.back().produces) link_->orphaned.set(open_bytes_);
 }
 
 }  // namespace lignum::server::kafka

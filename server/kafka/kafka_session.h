@@ -83,6 +83,8 @@ class KafkaSession final : public net::Session {
   [[nodiscard]] bool admit_size(Bytes start, std::int32_t size);
   // True if all connections together hold three quarters of their memory.
   [[nodiscard]] bool is_memory_short() const;
+  // Sets paused_. It changes only during advance(), although other connections change the memory.
+  void update_pause();
   // True if the client would have to log in.
   [[nodiscard]] bool is_stranger() const;
   // Starts the first request that waits. False if it has to wait longer.
@@ -106,6 +108,8 @@ class KafkaSession final : public net::Session {
   net::SendQueue output_;
   // The user is above its rate, or memory is short. The next tick looks again.
   bool throttled_ = false;
+  // Connections hold half of their memory, so this one reads on only when its batches are stored.
+  bool paused_ = false;
   bool broken_ = false;
   // Counted among the connections without a login.
   bool stranger_ = true;

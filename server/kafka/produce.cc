@@ -13,6 +13,8 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -108,6 +110,9 @@ void note_outcome(Job<Produce>& job, const Batch& batch, const wire::Response& r
   const auto error = net::failure_of(reply);
   if (!error) {
     answer.base_offset = static_cast<std::int64_t>(reply.append().base_offset());
+    if (reply.append().has_start_offset()) {
+      answer.start_offset = static_cast<std::int64_t>(reply.append().start_offset());
+    }
     return;
   }
   answer.error = produce_code(error->code());
@@ -119,6 +124,25 @@ void note_outcome(Job<Produce>& job, const Batch& batch, const wire::Response& r
     job.link().warn(fmt::format("a batch for '{}' was refused: {}",
                                 job.table().find(batch.shard.stream)->name, error->message()));
   }
+}
+
+// Returns the section for the next batch of a shard, and counts the batch in Link::routes.
+net::Section enter_route(Job<Produce>& job, ShardKey shard) {
+  // The table of the request may be older than a move.
+  const auto table = job.router().table();
+  const net::StreamRoute* const current = table->find(shard.stream);
+  const net::Section newest = job.router().newest_section(
+      current != nullptr ? *current : *job.table().find(shard.stream), shard.shard);
+  Link::Route& route =
+      job.link().routes.try_emplace(shard, Link::Route{.section = newest}).first->second;
+  if (route.section.number != newest.number) job.link().rerouting = true;
+  ++route.batches;
+  return route.section;
+}
+
+void leave_route(Link& link, ShardKey shard) {
+  if (--link.routes.at(shard).batches == 0) link.routes.erase(shard);
+  if (link.routes.empty()) link.rerouting = false;
 }
 
 void append(Job<Produce>& job, Batch batch) {
@@ -138,13 +162,16 @@ void append(Job<Produce>& job, Batch batch) {
   request.mutable_append()->set_stream(batch.shard.stream.value());
   request.mutable_append()->set_shard(batch.shard.shard.value());
   Payload payload = std::exchange(batch.bytes, {});
-  job.ask_node(std::move(request), std::move(payload),
-               [&job, batch,
-                stamp = header ? header->producer() : std::nullopt](const wire::Response& reply) {
-                 note_outcome(job, batch, reply);
-                 Code& code = batch.answer->error;
-                 if (stamp) code = mind_holes(job.link(), batch.shard, *stamp, code);
-               });
+  job.ask_node(
+      std::move(request), std::move(payload),
+      [&job, batch,
+       stamp = header ? header->producer() : std::nullopt](const wire::Response& reply) {
+        leave_route(job.link(), batch.shard);
+        note_outcome(job, batch, reply);
+        Code& code = batch.answer->error;
+        if (stamp) code = mind_holes(job.link(), batch.shard, *stamp, code);
+      },
+      enter_route(job, batch.shard));
 }
 
 void append_from(Job<Produce>& job, std::vector<Batch> batches, std::size_t first) {

@@ -34,6 +34,7 @@ Answer encode(const AppendOutcome& outcome) {
   reply.set_append_time_us(outcome.append_time);
   reply.set_shard_chain(chain_bytes(outcome.shard_chain));
   reply.set_duplicate(outcome.duplicate);
+  if (outcome.start) reply.set_start_offset(outcome.start->value());
   return answer;
 }
 
@@ -66,7 +67,8 @@ void serve_append(const Router& router, Call call, Respond respond) {
   const auto table = router.table();
   const auto stream = find_stream(router, *table, shard);
   if (!stream) return respond(failure(stream.error()));
-  const net::Section section = router.newest_section(**stream, shard.shard);
+  const net::Section section =
+      call.section ? *call.section : router.newest_section(**stream, shard.shard);
   auto summary = validate_batch(call.payload.bytes());
   if (call.from_kafka && summary && summary->event_time_min <= kNoTimestamp) {
     auto timed = with_times(call.payload.bytes(), router.now().wall_us / 1000);
@@ -85,7 +87,10 @@ void serve_append(const Router& router, Call call, Respond respond) {
                         .expected_offset = std::nullopt,
                         .deadline_monotonic_us = call.deadline_monotonic_us,
                         .comeback = call.from_kafka ? Comeback::kNewEpoch : Comeback::kNewId,
-                        .kept_from = (*stream)->oldest(shard.shard).first};
+                        .kept_from = (*stream)->oldest(shard.shard).first,
+                        .keeps_order = call.from_kafka,
+                        // A Kafka client with acks=0 may close as soon as it has sent its batches.
+                        .abandoned = call.from_kafka ? nullptr : call.closed};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below: exactly one of the two ways uses it.
   auto back = std::make_shared<Respond>(std::move(respond));

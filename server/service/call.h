@@ -7,12 +7,14 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -44,6 +46,8 @@ struct Call {
   // The Kafka front end has made it, and has held the caller to its rates. An append then follows
   // Kafka's rules for forgotten producers and for records without a time.
   bool from_kafka = false;
+  // Of an append: the section to send it to, in place of the newest one.
+  std::optional<net::Section> section{};
 };
 
 // Time limit of requests without a deadline.

@@ -6,9 +6,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <variant>
 
+#include "net/peer/peer_message.h"
 #include "net/wire/moment.h"
 #include "raft/base/types.h"
+#include "raft/messages.h"
+#include "raft/output.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
@@ -103,6 +107,30 @@ TEST_F(KafkaFailover, ACoordinatorThatIsCutOffTellsNoAssignment) {
 TEST_F(KafkaFailover, ALeaderThatIsCutOffTellsNoEnd) {
   cluster.cut_off(old);
   EXPECT_EQ(first_of(call(old, offset_at(ListOffsets::kLatest))).error, Code::kNotLeaderOrFollower);
+}
+
+TEST_F(KafkaFailover, BatchWaitsForALeaderThatIsElectedButNotReady) {
+  brokers.at(old).reset();
+  // Votes arrive, but no entries, so the next leader cannot commit its no-op.
+  bool delivers_entries = false;
+  cluster.on_deliver([&delivers_entries](net::PeerMessage& message) {
+    const auto* const raft = std::get_if<raft::Message>(&message.body);
+    return delivers_entries || raft == nullptr ||
+           !std::holds_alternative<raft::AppendEntries>(raft->body);
+  });
+  cluster.kill(old);
+  std::size_t next = old;
+  ASSERT_TRUE(cluster.wait([&] {
+    for (const std::size_t node : {(old + 1) % 3, (old + 2) % 3}) {
+      if (cluster.status_of(node, testing::kData).role == raft::Role::kLeader) next = node;
+    }
+    return next != old;
+  }));
+  MemoryClient producer(*brokers.at(next));
+  producer.send(produce_of(testing::make_batch(1, std::nullopt)));
+  delivers_entries = true;
+  EXPECT_EQ(first_of(producer.receive<Produce>()).error, Code::kNone);
+  cluster.on_deliver([](net::PeerMessage& /*message*/) { return true; });
 }
 
 // After "out of range" a client would jump to the end.
