@@ -111,6 +111,7 @@ lignum_library(lignum_kafka
     kafka/exchange.cc
     kafka/fetch.cc
     kafka/kafka_session.cc
+    kafka/list_offsets.cc
     kafka/login.cc
     kafka/metadata.cc
     kafka/produce.cc

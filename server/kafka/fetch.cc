@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -368,47 +367,8 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   bool complete_ = false;
 };
 
-void note_offset(const ListOffsets::Partition& asked, const wire::Response& reply,
-                 ListOffsets::Response::Partition& answer) {
-  const wire::OffsetsReply& found = reply.offsets();
-  if (const auto error = net::failure_of(reply)) {
-    answer.error = code_of(error->code());
-  } else if (asked.time_ms < 0) {
-    const bool latest = asked.time_ms == ListOffsets::kLatest;
-    answer.offset = static_cast<std::int64_t>(latest ? found.watermark() : found.start_offset());
-  } else if (found.has_offset()) {
-    answer.offset = static_cast<std::int64_t>(found.offset());
-    // Java refuses an offset without a time.
-    answer.time_ms = std::max(asked.time_ms, found.offset_time_us() / net::kMillisecond);
-  }
-}
-
 }  // namespace
 
 void serve(Job<Fetch>& job) { std::make_shared<Fetching>(job)->begin(); }
-
-void serve(Job<ListOffsets>& job) {
-  static constexpr std::int64_t kLastMs = std::numeric_limits<TimeUs>::max() / net::kMillisecond;
-  each_partition(job, job.request.topics, job.response.topics,
-                 [&job](const ListOffsets::Partition& asked,
-                        ListOffsets::Response::Partition& answer, ShardKey shard) {
-                   if (asked.time_ms < ListOffsets::kEarliest) {
-                     answer.error = Code::kUnsupportedVersion;
-                     return;
-                   }
-                   wire::Request request;
-                   wire::OffsetsRequest& offsets = *request.mutable_offsets();
-                   offsets.set_stream(shard.stream.value());
-                   offsets.set_shard(shard.shard.value());
-                   // A program that reads up to the end must not miss what was just acknowledged.
-                   offsets.set_linearizable(true);
-                   if (asked.time_ms >= 0)
-                     offsets.set_at_us(std::min(asked.time_ms, kLastMs) * net::kMillisecond);
-                   job.ask_node(std::move(request), {},
-                                [&asked, &answer](const wire::Response& reply) {
-                                  note_offset(asked, reply, answer);
-                                });
-                 });
-}
 
 }  // namespace lignum::server::kafka

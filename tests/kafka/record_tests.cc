@@ -3,11 +3,13 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -340,19 +342,94 @@ TEST_F(KafkaRecords, OffsetsOutsideOfTheLogAreOutOfRange) {
   EXPECT_EQ(trim(-1).start_offset, 6);
 }
 
-TEST_F(KafkaRecords, OffsetsAreFoundByTime) {
-  EXPECT_EQ(first_of(client->call(offset_at(0))).offset, -1);
-  ASSERT_EQ(produce(make_batch(3, std::nullopt)).error, Code::kNone);
-  const auto first = first_of(client->call(offset_at(0)));
-  EXPECT_EQ(first.offset, 0);
-  EXPECT_EQ(first.time_ms, read_natively().append_time / 1000);
-  ASSERT_TRUE(eventually([&] { return wall_ms() > first.time_ms; }));
-  ASSERT_EQ(produce(make_batch(1, std::nullopt)).error, Code::kNone);
-  EXPECT_EQ(first_of(client->call(offset_at(first.time_ms + 1))).offset, 3);
-  const auto never = first_of(client->call(offset_at(INT64_MAX)));
-  EXPECT_EQ(never.error, Code::kNone);
-  EXPECT_EQ(never.offset, -1);
-  EXPECT_EQ(end(), 4);
+TEST_F(KafkaRecords, ProduceReportsTheLogStartOffset) {
+  EXPECT_EQ(produce(make_batch(3, std::nullopt)).start_offset, 0);
+  ASSERT_TRUE(native->trim(kTopic, ShardNumber(0), Offset(2)));
+  const Batch repeated = make_batch(1, new_producer());
+  EXPECT_EQ(produce(repeated).start_offset, 2);
+  EXPECT_EQ(produce(repeated).start_offset, 2);
+  EXPECT_EQ(first_of(client->call(fetch_of({2}))).start_offset, 2);
+}
+
+class KafkaTimes : public KafkaRecords {
+ protected:
+  void add(const std::vector<TimeMs>& batch, Codec codec = Codec::kNone, std::size_t bytes = 10) {
+    BatchBuilder builder({.batch_bytes_max = kBatchBytesMax});
+    const std::string value(bytes, 'x');
+    for (const TimeMs time : batch) {
+      ASSERT_TRUE(
+          builder.add({.timestamp = time, .key = {}, .value = bytes_in(value), .headers = {}}));
+      times.push_back(time);
+    }
+    ASSERT_EQ(produce(builder.build(std::nullopt, codec).value()).error, Code::kNone);
+  }
+  // Compares the search with a scan of `times` from the offset `start` on, around each of them.
+  void expect_first_matches(std::ptrdiff_t start) {
+    std::set<TimeMs> wanted = {0, INT64_MAX};
+    for (const TimeMs time : times) wanted.insert({time - 1, time, time + 1});
+    for (const TimeMs time : wanted) {
+      const auto first = std::find_if(times.begin() + start, times.end(),
+                                      [time](TimeMs each) { return each >= time; });
+      const auto found = first_of(client->call(offset_at(time)));
+      ASSERT_EQ(found.error, Code::kNone) << time;
+      ASSERT_EQ(found.offset, first == times.end() ? -1 : first - times.begin()) << time;
+      ASSERT_EQ(found.time_ms, first == times.end() ? -1 : *first) << time;
+    }
+  }
+
+  static constexpr TimeMs kThen = 1'700'000'000'000;
+  // By offset.
+  std::vector<TimeMs> times;
+};
+
+TEST_F(KafkaTimes, SearchUsesRecordTimestampsInEveryCodecAndSection) {
+  expect_first_matches(0);
+  std::uint32_t group = native->describe_stream(kTopic).value().shards.at(0).group.value();
+  TimeMs base = kThen;
+  for (const Codec codec :
+       {Codec::kNone, Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd}) {
+    add({base + 7, base + 3, base + 999, base + 5}, codec);
+    add({5, base + 1000, base - 500}, codec);
+    base += 1001;
+    if (codec != Codec::kGzip && codec != Codec::kLz4) continue;
+    group = 3 - group;
+    ASSERT_TRUE(native->move_shard(kTopic, ShardNumber(0), GroupId(group)).value().moved);
+  }
+  // Beyond the times that a query can name exactly.
+  add({kThen * 100});
+  add({kThen * 100 + 1});
+  expect_first_matches(0);
+  // Inside a batch of the first section, and then of the second.
+  for (const std::int64_t start : {3, 17}) {
+    ASSERT_TRUE(native->trim(kTopic, ShardNumber(0), Offset(static_cast<std::uint64_t>(start))));
+    expect_first_matches(start);
+  }
+}
+
+TEST_F(KafkaTimes, SearchContinuesBeyondOneStepAndAfterARestart) {
+  for (TimeMs time = kThen; time < kThen + 12; ++time) {
+    add(std::vector(4, time), Codec::kNone, 1'000'000);
+  }
+  expect_first_matches(0);
+  ASSERT_NO_FATAL_FAILURE(restart());
+  expect_first_matches(0);
+}
+
+TEST_F(KafkaTimes, OneRequestSearchesManyPartitionsButNoneTwice) {
+  ASSERT_EQ(client->call(creation_of("wide", 11)).topics.at(0).error, Code::kNone);
+  ListOffsets request{.topics = {{.name = "wide"}}};
+  for (std::int32_t partition = 0; partition < 11; ++partition) {
+    Produce batch = produce_of(make_batch(20, std::nullopt), partition);
+    batch.topics.at(0).name = "wide";
+    ASSERT_EQ(first_of(client->call(batch)).error, Code::kNone);
+    request.topics[0].partitions.push_back({.partition = partition, .time_ms = kThen + partition});
+  }
+  request.topics[0].partitions.push_back({.partition = 10, .time_ms = 0});
+  const auto reply = client->call(request);
+  for (const auto& found : reply.topics.at(0).partitions) {
+    EXPECT_EQ(found.error, found.partition == 10 ? Code::kInvalidRequest : Code::kNone);
+    EXPECT_EQ(found.offset, found.partition == 10 ? -1 : found.partition);
+  }
 }
 
 }  // namespace

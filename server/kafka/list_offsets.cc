@@ -1,0 +1,191 @@
+// ListOffsets: the start and the end of a partition, and the first record at or after a time.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/moment.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/handlers.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/service/call.h"
+#include "server/service/sections.h"
+#include "storage/format/record_batch_reader.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+using Listed = ListOffsets::Response::Partition;
+
+// Finds, for each partition of one request, the first record whose own timestamp is at or after a
+// time. That is an ordinary search with a limit of one, so it uses the search index and passes
+// through all sections of a moved shard. Timestamps need not rise with the offsets.
+class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
+ public:
+  // Partitions that are searched together. Each holds one reply of a read.
+  static constexpr std::size_t kAtOnceMax = 4;
+  // The time limit of the whole request. Partitions that are not done by then get error 7.
+  static constexpr net::Moment kTimeLimit = 60 * net::kSecond;
+
+  struct Part {
+    ShardKey shard;
+    std::int64_t time_ms = 0;
+    // The offsets that are still to be searched: [from, end).
+    std::uint64_t from = 0, end = 0;
+    Listed* answer = nullptr;
+  };
+
+  explicit TimeSearch(Exchange& exchange)
+      : exchange_(exchange), deadline_(exchange.now_us() + kTimeLimit) {}
+
+  void add(const Part& part) { parts_.push_back(part); }
+
+  // Call it once, after the last add().
+  void run() {
+    for (std::size_t i = 0; i < kAtOnceMax; ++i) begin_next();
+  }
+
+ private:
+  // A step ends with this much work after its first match.
+  static constexpr std::uint32_t kStepBytes = std::uint32_t{128} << 10;
+
+  // The query language is exact to the millisecond only up to the year 2255. For later times the
+  // query matches more, and find_record() decides.
+  static std::string query_from(std::int64_t time_ms) {
+    constexpr std::int64_t kExactMsMax = 4'000'000'000'000;
+    const std::int64_t from = std::min(time_ms, kExactMsMax);
+    return fmt::format("_time:>=@{}.{:03}", from / 1000, from % 1000);
+  }
+
+  void begin_next() {
+    while (begun_ < parts_.size()) {
+      if (read_on(parts_[begun_++])) return;
+    }
+  }
+
+  // Starts the next step. Returns false if the part is done.
+  bool read_on(Part& part) {
+    if (part.answer->error != Code::kNone || part.answer->offset >= 0 || part.from >= part.end) {
+      return false;
+    }
+    const Link& link = exchange_.link();
+    if (exchange_.now_us() >= deadline_ || link.draining) {
+      part.answer->error = link.draining ? Code::kNotLeaderOrFollower : Code::kRequestTimedOut;
+      return false;
+    }
+    Call call{.request = {}, .payload = {}, .deadline_monotonic_us = deadline_};
+    wire::ReadRequest& read = *call.request.mutable_read();
+    read.set_stream(part.shard.stream.value());
+    read.set_shard(part.shard.shard.value());
+    read.set_from_offset(part.from);
+    read.set_bytes_max(kStepBytes);
+    read.set_query(query_from(part.time_ms));
+    // Not through ask_node(): the client gets no records, so its read rate is not charged.
+    serve_in_sections(
+        exchange_.router(), std::move(call),
+        exchange_.back<Answer>([self = shared_from_this(), &part](std::optional<Answer> answer) {
+          take(part, answer ? *std::move(answer) : failure(Error(Errc::kNotLeader, "no reply")));
+          if (!self->read_on(part)) self->begin_next();
+        }));
+    return true;
+  }
+
+  static void take(Part& part, const Answer& answer) {
+    const std::uint64_t from = part.from;
+    const auto error = net::failure_of(answer.response);
+    if (error && error->code() != Errc::kTrimmed) {
+      // Clients do not expect "out of range" here. It can only mean that this replica is behind.
+      const Code code = code_of(error->code());
+      part.answer->error = code == Code::kOffsetOutOfRange ? Code::kNotLeaderOrFollower : code;
+      return;
+    }
+    for (const Payload& batch : answer.payload) {
+      if (!find_record(part, batch.bytes())) part.answer->error = Code::kKafkaStorageError;
+      if (part.answer->error != Code::kNone || part.answer->offset >= 0) return;
+    }
+    // Retention may have deleted records meanwhile.
+    part.from =
+        error ? answer.response.failure().start_offset() : answer.response.read().next_offset();
+    if (part.from <= from) part.answer->error = Code::kNotLeaderOrFollower;
+  }
+
+  // Fills in the answer if the batch has a matching record. Fails if it cannot be decoded.
+  static Result<void> find_record(const Part& part, Bytes batch) {
+    TRY_ASSIGN(reader, BatchReader::open(batch));
+    for (std::int64_t offset = reader.header().base_offset;; ++offset) {
+      TRY_ASSIGN(record, reader.next());
+      if (record == nullptr) return {};
+      // A trim may end inside a batch.
+      if (record->timestamp < part.time_ms || std::cmp_less(offset, part.from)) continue;
+      part.answer->offset = offset;
+      part.answer->time_ms = record->timestamp;
+      return {};
+    }
+  }
+
+  Exchange& exchange_;
+  const std::int64_t deadline_;
+  std::vector<Part> parts_;
+  std::size_t begun_ = 0;
+};
+
+void note_bounds(TimeSearch::Part part, const wire::Response& reply, TimeSearch& search) {
+  const wire::OffsetsReply& bounds = reply.offsets();
+  if (const auto error = net::failure_of(reply)) {
+    part.answer->error = code_of(error->code());
+  } else if (part.time_ms < 0) {
+    const bool latest = part.time_ms == ListOffsets::kLatest;
+    part.answer->offset =
+        static_cast<std::int64_t>(latest ? bounds.watermark() : bounds.start_offset());
+  } else {
+    part.from = bounds.start_offset();
+    part.end = bounds.watermark();
+    search.add(part);
+  }
+}
+
+}  // namespace
+
+void serve(Job<ListOffsets>& job) {
+  std::vector<TimeSearch::Part> parts;
+  std::map<ShardKey, std::size_t> mentions;
+  each_partition(job, job.request.topics, job.response.topics,
+                 [&](const ListOffsets::Partition& asked, Listed& answer, ShardKey shard) {
+                   parts.push_back({.shard = shard, .time_ms = asked.time_ms, .answer = &answer});
+                   ++mentions[shard];
+                 });
+  const auto search = std::make_shared<TimeSearch>(job);
+  for (const TimeSearch::Part& part : parts) {
+    // As in Kafka. It also limits the searches that one request can cause.
+    if (mentions[part.shard] > 1) part.answer->error = Code::kInvalidRequest;
+    if (part.time_ms < ListOffsets::kEarliest) part.answer->error = Code::kUnsupportedVersion;
+    if (part.answer->error != Code::kNone) continue;
+    wire::Request request;
+    wire::OffsetsRequest& offsets = *request.mutable_offsets();
+    offsets.set_stream(part.shard.stream.value());
+    offsets.set_shard(part.shard.shard.value());
+    // A program that reads up to the end must not miss what was just acknowledged.
+    offsets.set_linearizable(true);
+    job.ask_node(std::move(request), {}, [part, search](const wire::Response& reply) {
+      note_bounds(part, reply, *search);
+    });
+  }
+  job.then([search] { search->run(); });
+}
+
+}  // namespace lignum::server::kafka
