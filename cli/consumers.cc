@@ -215,7 +215,7 @@ void report_offsets_outside(Terminal& terminal, const ConsumerGroup& group) {
 
 Result<ConsumerGroup> find_consumers(Client& client, const std::string& name) {
   auto found = client.list_consumers(name);
-  if (found) return std::move(found->front());
+  if (found) return std::move(found->groups.front());
   if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
   return fail(Errc::kNotFound, found.error().message() + "; 'logctl consumers ls' lists them");
 }
@@ -260,13 +260,16 @@ void print_moves(Terminal& terminal, const ConsumersSeekOptions& options,
 }  // namespace
 
 Outcome run_consumers_list(Session& session, const ConsumersListOptions& options) {
-  TRY_ASSIGN(groups, session.client.list_consumers({}));
+  TRY_ASSIGN(list, session.client.list_consumers({}));
+  const std::vector<ConsumerGroup>& groups = list.groups;
   if (options.format == ListFormat::kJson) {
     for (const ConsumerGroup& group : groups) {
       session.terminal.data(json::serialize(json_summary(group)) + "\n");
     }
   } else if (groups.empty()) {
-    session.terminal.status("no consumer groups, or none on which you have the right 'group'");
+    if (!list.missing) {
+      session.terminal.status("no consumer groups, or none on which you have the right 'group'");
+    }
   } else {
     Table table({"CONSUMER GROUP", "STATE", "MEMBERS", "LAG", "LAG TIME", "STREAMS"});
     for (const ConsumerGroup& group : groups) {
@@ -277,7 +280,11 @@ Outcome run_consumers_list(Session& session, const ConsumersListOptions& options
     }
     session.terminal.data(table.text());
   }
-  return report_unknown_lags(session.terminal, groups);
+  const ExitCode code = report_unknown_lags(session.terminal, groups);
+  if (!list.missing) return code;
+  session.terminal.flush();
+  session.terminal.error(list.missing->message());
+  return exit_code(list.missing->code());
 }
 
 Outcome run_consumers_describe(Session& session, const ConsumersDescribeOptions& options) {
@@ -318,9 +325,11 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
   TRY_ASSIGN(group, find_consumers(session.client, options.name));
   TRY(check_no_members(group));
   const std::string name = visible(group.name);
+  const auto committed = std::ranges::count_if(
+      group.shards, [](const Shard& shard) { return shard.committed.has_value(); });
   const std::string what =
       fmt::format("Deleting consumer group '{}' deletes its offsets in {} for good", name,
-                  counted(group.shards.size(), "shard"));
+                  counted(static_cast<std::size_t>(committed), "shard"));
   if (options.dry_run) {
     session.terminal.status(what + " (not done: --dry-run)");
     return ExitCode::kOk;

@@ -264,8 +264,8 @@ std::vector<std::string> known_names(NameKind kind, const ClusterAccess& access)
     return names;
   }
   if (kind == NameKind::kConsumers) {
-    for (const ConsumerGroup& group :
-         (*client)->list_consumers({}).value_or(std::vector<ConsumerGroup>())) {
+    const ConsumerList list = (*client)->list_consumers({}).value_or(ConsumerList());
+    for (const ConsumerGroup& group : list.groups) {
       if (is_plain_word(group.name)) names.push_back(group.name);
     }
     return names;

@@ -260,7 +260,8 @@ some shards with records have no commit, and a question mark that a shard cannot
 5, or 4 without a right on its stream). *-o* *json* is for programs.
 
 *consumers ls*
-	List the consumer groups: state, members, lag and streams.
+	List the consumer groups: state, members, lag and streams. If some cannot be asked, list the others,
+	say that the list is partial, and exit with a nonzero code.
 *consumers describe* _NAME_
 	Show the members, and for each shard the committed offset, the end, the lag and the member.
 *consumers seek* _NAME_ _STREAM_[_/SHARD_] _POSITION_ [*--shard* _N_] [*--dry-run*]

@@ -211,8 +211,15 @@ struct ConsumerGroup {
     std::uint64_t lag_records = 0;
     TimeUs lag_us = 0;
   };
-  // Those with an offset or a member, by stream and number.
+  // All shards of the streams that it reads, by stream and number.
   std::vector<Shard> shards{};
+};
+
+// The consumer groups that could be listed.
+struct ConsumerList {
+  std::vector<ConsumerGroup> groups{};
+  // Set if the list is partial: which of the shards that keep consumer groups did not answer.
+  std::optional<Error> missing{};
 };
 
 // Which offsets of which consumer group to set.

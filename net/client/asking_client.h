@@ -43,7 +43,7 @@ class AskingClient : public Client {
   Result<void> remove_user(std::string_view name) override;
   Result<NewKey> add_key(std::string_view user) override;
   Result<void> remove_key(std::string_view user, std::uint32_t number) override;
-  Result<std::vector<ConsumerGroup>> list_consumers(std::string_view name) override;
+  Result<ConsumerList> list_consumers(std::string_view name) override;
   Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                      const TailStart& to) override;
   Result<void> forget_consumers(std::string_view name) override;

@@ -394,8 +394,8 @@ class Client {
   virtual Result<NewKey> add_key(std::string_view user) = 0;
   virtual Result<void> remove_key(std::string_view user, std::uint32_t number) = 0;
   // Returns the consumer groups that this user has a right to, ordered by the bytes of their names.
-  // With a name: only that one, or kNotFound.
-  virtual Result<std::vector<ConsumerGroup>> list_consumers(std::string_view name) = 0;
+  // The list may be partial. With a name: only that one, or an error such as kNotFound.
+  virtual Result<ConsumerList> list_consumers(std::string_view name) = 0;
   // Sets the offsets from which a consumer group continues, and returns them. Creates the group if
   // necessary. kLast counts in each shard. kInvalidArgument if the group has members.
   virtual Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,

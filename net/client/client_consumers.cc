@@ -1,6 +1,7 @@
 // The requests of Client about consumer groups.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -207,7 +208,7 @@ Result<Offset> offset_for(AskingClient& client, ShardKey shard, const TailStart&
 
 }  // namespace
 
-Result<std::vector<ConsumerGroup>> AskingClient::list_consumers(std::string_view name) {
+Result<ConsumerList> AskingClient::list_consumers(std::string_view name) {
   TRY_ASSIGN(home, find_home(*this, name, {}));
   std::vector<std::pair<ShardKey, std::future<CallResult>>> asked;
   for (int number = 0; home && number < home->shards_size(); ++number) {
@@ -217,12 +218,27 @@ Result<std::vector<ConsumerGroup>> AskingClient::list_consumers(std::string_view
       asked.emplace_back(shard, ask_for_page(*this, name, shard, {}));
     }
   }
-  std::vector<ConsumerGroup> groups;
-  for (auto& [shard, first] : asked) TRY(add_pages(*this, shard, std::move(first), groups));
-  if (!name.empty() && groups.empty()) return std::unexpected(no_such_consumers(name));
-  std::ranges::sort(groups, {}, &ConsumerGroup::name);
-  add_lags(*this, groups);
-  return groups;
+  ConsumerList list;
+  std::vector<std::uint32_t> silent;
+  for (auto& [shard, first] : asked) {
+    const auto added = add_pages(*this, shard, std::move(first), list.groups);
+    if (added) continue;
+    silent.push_back(shard.shard.value());
+    if (!list.missing) list.missing = added.error();
+  }
+  if (list.missing) {
+    if (silent.size() == asked.size()) return std::unexpected(*list.missing);
+    list.missing =
+        Error(list.missing->code(), fmt::format("the list is partial: the consumer groups in {} of "
+                                                "{} shards ({}) of their internal stream are "
+                                                "missing: {}",
+                                                silent.size(), asked.size(),
+                                                fmt::join(silent, ", "), list.missing->message()));
+  }
+  if (!name.empty() && list.groups.empty()) return std::unexpected(no_such_consumers(name));
+  std::ranges::sort(list.groups, {}, &ConsumerGroup::name);
+  add_lags(*this, list.groups);
+  return list;
 }
 
 Result<std::vector<ConsumerOffset>> AskingClient::seek_consumers(const ConsumerSeek& seek,

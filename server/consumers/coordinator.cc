@@ -80,11 +80,16 @@ Decision<void> Coordinator::check_serving(ShardKey home) const {
 void Coordinator::settle(Lives::iterator live) {
   Membership& members = live->second.members;
   member_bytes_ += members.bytes() - std::exchange(live->second.counted, members.bytes());
-  if (const auto unsaved = members.take_unsaved(now_us())) {
+  if (auto unsaved = members.take_unsaved(now_us())) {
+    const bool empty = unsaved->empty();
+    if (empty) unsaved = encode_empty(live->first, members.protocol_type());
     // The outcome may come at once, and settles it again.
     return propose(live->first.home, encode_set_members(live->first, *unsaved),
-                   EntryUse::kTakesSpace, [this, live, reign = reign_](Decision<void> outcome) {
+                   EntryUse::kTakesSpace,
+                   [this, live, empty, reign = reign_](Decision<void> outcome) {
                      if (reign != reign_) return;
+                     // It is smaller than any members, so none are stored that it must replace.
+                     if (empty && !outcome && outcome.error() == Denial::kFull) outcome = {};
                      live->second.members.saved(outcome, now_us());
                      settle(live);
                    });
@@ -95,6 +100,28 @@ void Coordinator::settle(Lives::iterator live) {
     due_at_ = std::min(due_at_.value_or(*deadline), *deadline);
     replica_.wake_by(*due_at_);
   }
+}
+
+schema::ConsumerMembers Coordinator::stored_members(const ConsumerKey& key) const {
+  schema::ConsumerMembers members;
+  const StoredConsumers* const stored = state_.consumers().find(key);
+  if (stored == nullptr || !members.ParseFromString(stored->members)) return {};
+  return members;
+}
+
+std::string Coordinator::encode_empty(const ConsumerKey& key, const std::string& type) const {
+  const schema::ConsumerMembers last = stored_members(key);
+  std::set<std::uint64_t> unread(last.unread_streams().begin(), last.unread_streams().end());
+  for (const schema::ConsumerMember& member : last.members()) {
+    for (const schema::ShardName& shard : member.shards()) unread.insert(shard.stream());
+  }
+  if (const StoredConsumers* const stored = state_.consumers().find(key)) {
+    for (const auto& [shard, committed] : stored->offsets) unread.erase(shard.stream.value());
+  }
+  schema::ConsumerMembers empty;
+  empty.set_protocol_type(type);
+  empty.mutable_unread_streams()->Add(unread.begin(), unread.end());
+  return empty.SerializeAsString();
 }
 
 void Coordinator::propose(ShardKey home, Payload command, EntryUse use, Tell<void> tell) {
@@ -177,14 +204,29 @@ void Coordinator::commit(const ConsumerKey& key, const Claim& claim,
 void Coordinator::forget(const ConsumerKey& key, Tell<void> tell) {
   when_current([this, key, tell = std::move(tell)](Decision<void> current) mutable {
     if (!current) return tell(current);
+    // A session that has just ended must not wait for the next sweep.
+    if (const auto due = lives_.find(key); due != lives_.end()) {
+      due->second.members.on_timer(now_us());
+      settle(due);
+    }
     const auto live = lives_.find(key);
     if (live != lives_.end() && live->second.members.phase() != Membership::Phase::kEmpty) {
       return tell(std::unexpected(Denial::kHasMembers));
     }
-    if (state_.consumers().find(key) == nullptr) return tell(std::unexpected(Denial::kNotFound));
+    // The departure of the last member may still be on its way into the state.
+    if (live == lives_.end() && state_.consumers().find(key) == nullptr) {
+      return tell(std::unexpected(Denial::kNotFound));
+    }
     propose(key.home, encode_forget_consumers(key, std::nullopt), EntryUse::kGivesSpaceBack,
             std::move(tell));
   });
+}
+
+void Coordinator::forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards,
+                                 Tell<void> tell) {
+  const Decision<void> serving = check_serving(key.home);
+  if (!serving || shards.empty()) return tell(serving);
+  propose(key.home, encode_forget_shards(key, shards), EntryUse::kGivesSpaceBack, std::move(tell));
 }
 
 void Coordinator::when_current(Tell<void> tell) {
@@ -198,36 +240,40 @@ void Coordinator::when_current(Tell<void> tell) {
 }
 
 std::optional<ConsumersView> Coordinator::view(const ConsumerKey& key) const {
+  const auto live = lives_.find(key);
+  const StoredConsumers* const stored = state_.consumers().find(key);
+  if (live == lives_.end() && stored == nullptr) return std::nullopt;
   ConsumersView view;
-  if (const auto live = lives_.find(key); live != lives_.end()) {
-    view.phase = live->second.members.phase();
-    view.members = live->second.members.record();
-  }
-  if (const StoredConsumers* const stored = state_.consumers().find(key)) {
+  view.phase = phase(key);
+  view.members = live == lives_.end() ? stored_members(key) : live->second.members.record();
+  if (stored != nullptr) {
     view.offsets = stored->offsets;
     view.active = stored->active;
   }
-  if (view.phase == Membership::Phase::kEmpty && view.offsets.empty()) return std::nullopt;
   return view;
+}
+
+Membership::Phase Coordinator::phase(const ConsumerKey& key) const {
+  const auto live = lives_.find(key);
+  return live == lives_.end() ? Membership::Phase::kEmpty : live->second.members.phase();
 }
 
 std::string Coordinator::protocol_type(const ConsumerKey& key) const {
   const auto live = lives_.find(key);
-  return live == lives_.end() ? std::string() : live->second.members.protocol_type();
+  return live == lives_.end() ? stored_members(key).protocol_type()
+                              : live->second.members.protocol_type();
 }
 
 std::vector<std::string> Coordinator::names(ShardKey home) const {
   std::set<std::string> names;
-  const auto collect = [&](const auto& groups, auto counts) {
+  const auto collect = [&](const auto& groups) {
     for (auto each = groups.lower_bound({.home = home, .name = {}});
          each != groups.end() && each->first.home == home; ++each) {
-      if (counts(each->second)) names.insert(each->first.name);
+      names.insert(each->first.name);
     }
   };
-  collect(lives_,
-          [](const Live& live) { return live.members.phase() != Membership::Phase::kEmpty; });
-  collect(state_.consumers().groups(),
-          [](const StoredConsumers& stored) { return !stored.offsets.empty(); });
+  collect(lives_);
+  collect(state_.consumers().groups());
   return {names.begin(), names.end()};
 }
 
@@ -253,10 +299,13 @@ std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
 
 bool Coordinator::tidy() {
   if (state_.consumers().groups().empty()) return true;
-  const std::optional<TimeUs> idle_since = hooks_.stamped_before(kKeptMs);
+  const std::optional<TimeUs> with_offsets = hooks_.stamped_before(kKeptMs);
+  const std::optional<TimeUs> without_offsets = hooks_.stamped_before(kEmptyKeptMs);
   std::vector<std::pair<ShardKey, Payload>> commands;
   for (const auto& [key, stored] : state_.consumers().groups()) {
     if (commands.size() == kTidyCommandsMax) break;
+    const std::optional<TimeUs> idle_since =
+        stored.offsets.empty() ? without_offsets : with_offsets;
     if (idle_since && stored.active <= *idle_since && !lives_.contains(key)) {
       commands.emplace_back(key.home, encode_forget_consumers(key, idle_since));
       continue;

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -55,6 +56,8 @@ class Coordinator {
  public:
   // Offsets are forgotten after so long without members and commits.
   static constexpr std::int64_t kKeptMs = std::int64_t{7} * 24 * 3'600'000;
+  // A consumer group without members and offsets is forgotten after so long, as in Kafka.
+  static constexpr std::int64_t kEmptyKeptMs = 600'000;
   // Limit for the memory of all members. Those that join again may reach twice as much.
   static constexpr std::size_t kMemberBytesMax = std::size_t{32} << 20;
   // Time limit of a commit, and of a confirmation.
@@ -90,13 +93,16 @@ class Coordinator {
               Tell<void> tell);
   // Deletes a consumer group without members.
   void forget(const ConsumerKey& key, Tell<void> tell);
+  // Deletes its offsets in these shards. Replies when that is on a majority of disks.
+  void forget_offsets(const ConsumerKey& key, const std::set<ShardKey>& shards, Tell<void> tell);
 
   // Calls `tell` when this replica has confirmed that it still leads. Only then are view() and
   // names() current: a leader that is cut off would send consumers back to old offsets.
   void when_current(Tell<void> tell);
-  // Empty if the consumer group has neither members nor offsets.
+  // Empty if the consumer group does not exist.
   [[nodiscard]] std::optional<ConsumersView> view(const ConsumerKey& key) const;
-  // The protocol type of its members; empty if it has none.
+  // As in view(), but cheaper. The protocol type is empty if it has never had members.
+  [[nodiscard]] Membership::Phase phase(const ConsumerKey& key) const;
   [[nodiscard]] std::string protocol_type(const ConsumerKey& key) const;
   // The consumer groups in a shard, ascending.
   [[nodiscard]] std::vector<std::string> names(ShardKey home) const;
@@ -113,6 +119,10 @@ class Coordinator {
   // Called after each change of a membership: stores it, counts it, and sets the timer. Removes it
   // if it is over.
   void settle(Lives::iterator live);
+  // Returns the members of a consumer group as they are stored.
+  [[nodiscard]] schema::ConsumerMembers stored_members(const ConsumerKey& key) const;
+  // Returns what to store in their place when the last member has left.
+  [[nodiscard]] std::string encode_empty(const ConsumerKey& key, const std::string& type) const;
   void propose(ShardKey home, Payload command, EntryUse use, Tell<void> tell);
   // Forgets idle consumer groups, and the offsets of deleted streams. False if some are left.
   [[nodiscard]] bool tidy();

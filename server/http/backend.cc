@@ -52,8 +52,8 @@ ConsumerLags::Groups ConsumerLags::groups() {
     // The list takes several rounds of requests, and each has its own time limit.
     auto asked = std::async(std::launch::async, [&client] { return client.list_consumers({}); });
     if (asked.wait_for(kPatience) != std::future_status::ready) client.cancel();
-    if (auto listed = asked.get()) {
-      seen_ = std::make_shared<const std::vector<ConsumerGroup>>(*std::move(listed));
+    if (auto listed = asked.get(); listed && !listed->missing) {
+      seen_ = std::make_shared<const std::vector<ConsumerGroup>>(std::move(listed->groups));
     }
   }
   fresh_until_ = std::chrono::steady_clock::now() + kFreshFor;

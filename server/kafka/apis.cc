@@ -41,7 +41,7 @@ constexpr Api api(std::int16_t key, std::string_view name, std::int16_t lowest,
           .decode = decode<Request>};
 }
 
-// Each ends with the last version before the flexible encoding. librdkafka does not compress unless
+// Most end with the last version before the flexible encoding. librdkafka does not compress unless
 // Produce and FindCoordinator begin at 0, and does not log in unless SaslHandshake does.
 constexpr std::array kApis = {
     api<Produce>(kProduceKey, "Produce", 0, 7, Right::kWrite),
@@ -56,7 +56,7 @@ constexpr std::array kApis = {
     api<LeaveGroup>(13, "LeaveGroup", 0, 3, Right::kLogin),
     api<SyncGroup>(14, "SyncGroup", 0, 3, Right::kLogin),
     api<DescribeGroups>(15, "DescribeGroups", 0, 4, Right::kLogin),
-    api<ListGroups>(16, "ListGroups", 0, 2, Right::kLogin),
+    api<ListGroups>(16, "ListGroups", 0, 5, Right::kLogin),
     api<SaslHandshake>(17, "SaslHandshake", 0, 1, Right::kNothing),
     api<ApiVersions>(kApiVersionsKey, "ApiVersions", 0, 3, Right::kNothing),
     api<CreateTopics>(19, "CreateTopics", 0, 4, Right::kManage),
@@ -69,6 +69,7 @@ constexpr std::array kApis = {
     api<CreatePartitions>(37, "CreatePartitions", 0, 1, Right::kManage),
     api<DeleteGroups>(42, "DeleteGroups", 0, 1, Right::kLogin),
     api<IncrementalAlterConfigs>(44, "IncrementalAlterConfigs", 0, 0, Right::kManage),
+    api<OffsetDelete>(47, "OffsetDelete", 0, 0, Right::kRead),
 };
 
 }  // namespace

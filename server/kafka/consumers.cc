@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cctype>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -40,6 +41,8 @@ namespace {
 // Limit for the text that a client stores with an offset.
 constexpr std::size_t kOffsetTextBytesMax = 4096;
 constexpr const char* kConsumerType = "consumer";
+// The type of the groups that rebalance by JoinGroup and SyncGroup, in the terms of KIP-848.
+constexpr const char* kClassicType = "classic";
 
 template <class T>
 using Told = std::expected<T, Code>;
@@ -164,6 +167,7 @@ void add_all_offsets(const Exchange& exchange, const CommittedOffsets& offsets,
     response.topics.back().partitions.push_back(
         {.partition = static_cast<std::int32_t>(shard.shard.value()),
          .offset = committed.offset,
+         .leader_epoch = committed.leader_epoch,
          .text = committed.text});
   }
 }
@@ -176,6 +180,7 @@ void fill_offsets(Job<OffsetFetch>& job, CommittedOffsets offsets) {
         const auto found = offsets.find(shard);
         if (found == offsets.end()) return;
         answer.offset = found->second.offset;
+        answer.leader_epoch = found->second.leader_epoch;
         // Once: a request that repeats a partition must not multiply the text.
         answer.text = std::exchange(found->second.text, {});
       });
@@ -205,8 +210,7 @@ std::string state_of(Membership::Phase phase) {
 void describe_view(const ConsumersView& view, DescribeGroups::Response::Group& answer) {
   const bool stable = view.phase == Membership::Phase::kStable;
   answer.state = state_of(view.phase);
-  answer.protocol_type =
-      view.members.members().empty() ? kConsumerType : view.members.protocol_type();
+  answer.protocol_type = view.members.protocol_type();
   if (stable) answer.protocol = view.members.protocol();
   for (const schema::ConsumerMember& member : view.members.members()) {
     DescribeGroups::Response::Member out{
@@ -232,13 +236,90 @@ void list_here(DataGroup& group, std::vector<ShardKey> shards, Tell<GroupList> t
     GroupList list;
     for (const ShardKey shard : shards) {
       for (std::string& name : coordinator.names(shard)) {
-        std::string type = coordinator.protocol_type({.home = shard, .name = name});
+        const ConsumerKey key{.home = shard, .name = name};
         list.push_back({.name = std::move(name),
-                        .protocol_type = type.empty() ? kConsumerType : std::move(type)});
+                        .protocol_type = coordinator.protocol_type(key),
+                        .state = state_of(coordinator.phase(key)),
+                        .type = kClassicType});
       }
     }
     tell(std::move(list));
   });
+}
+
+// An empty filter passes everything. As in Kafka, case is ignored.
+bool passes(const std::vector<std::string>& filter, const std::string& value) {
+  const auto lower = [](unsigned char letter) { return std::tolower(letter); };
+  return filter.empty() || std::ranges::any_of(filter, [&](const std::string& wanted) {
+           return std::ranges::equal(wanted, value, {}, lower, lower);
+         });
+}
+
+void add_groups(Job<ListGroups>& job, const StreamFilter& visible, Decision<GroupList> list) {
+  // The group has no leader, so no node would list its consumer groups.
+  if (!list) job.response.error = Code::kCoordinatorNotAvailable;
+  // A long filter is compared with each state only once.
+  std::map<std::string, bool> wanted;
+  for (ListGroups::Response::Group& each : std::move(list).value_or(GroupList())) {
+    if (!wanted.contains(each.state)) wanted[each.state] = passes(job.request.states, each.state);
+    if (wanted[each.state] && visible(each.name)) job.response.groups.push_back(std::move(each));
+  }
+}
+
+using ShardsByTopic = std::map<std::string, std::set<ShardKey>>;
+
+// The topics of `asked` that a member subscribes to. All of them if a subscription is malformed.
+std::set<std::string> subscribed_topics(const schema::ConsumerMembers& group,
+                                        const ShardsByTopic& asked) {
+  std::set<std::string> topics;
+  for (const schema::ConsumerMember& member : group.members()) {
+    for (const schema::ConsumerProtocol& protocol : member.protocols()) {
+      ConsumerSubscription subscription;
+      Reader reader(Payload::copy_of(std::as_bytes(std::span(protocol.data()))), 0);
+      reader(subscription);
+      if (!reader.ok()) {
+        for (const auto& [topic, shards] : asked) topics.insert(topic);
+        return topics;
+      }
+      for (const std::string& topic : subscription.topics) {
+        if (asked.contains(topic)) topics.insert(topic);
+      }
+    }
+  }
+  return topics;
+}
+
+// Deletes the offsets of `asked`, except in the topics that the group subscribes to (KIP-496), and
+// replies with those topics. Runs on the coordinator's lane, after a confirmation.
+void delete_offsets(Coordinator& coordinator, const ConsumerKey& key, const ShardsByTopic& asked,
+                    Tell<std::set<std::string>> tell) {
+  const auto view = coordinator.view(key);
+  if (!view) return tell(std::unexpected(Denial::kNotFound));
+  if (!view->members.members().empty() && view->members.protocol_type() != kConsumerType) {
+    return tell(std::unexpected(Denial::kHasMembers));
+  }
+  std::set<std::string> kept = subscribed_topics(view->members, asked);
+  std::set<ShardKey> shards;
+  for (const auto& [topic, its_shards] : asked) {
+    if (!kept.contains(topic)) shards.insert(its_shards.begin(), its_shards.end());
+  }
+  coordinator.forget_offsets(
+      key, shards, [kept = std::move(kept), tell = std::move(tell)](Decision<void> done) mutable {
+        if (!done) return tell(std::unexpected(done.error()));
+        tell(std::move(kept));
+      });
+}
+
+void report_deletion(Job<OffsetDelete>& job, const Told<std::set<std::string>>& subscribed) {
+  job.response.error = code_in(subscribed);
+  if (!subscribed) return job.response.topics.clear();
+  job.broker().note(job.link().caller, {.action = "delete offsets", .name = job.request.group});
+  for (auto& topic : job.response.topics) {
+    if (!subscribed->contains(topic.name)) continue;
+    for (OffsetDelete::Response::Partition& answer : topic.partitions) {
+      if (answer.error == Code::kNone) answer.error = Code::kGroupSubscribedToTopic;
+    }
+  }
 }
 
 void drop_repeated(std::vector<std::string>& names) {
@@ -357,7 +438,9 @@ void serve(Job<OffsetCommit>& job) {
                    if (sent.text.size() > kOffsetTextBytesMax) {
                      answer.error = Code::kOffsetMetadataTooLarge;
                    } else {
-                     offsets[shard] = {.offset = sent.offset, .text = std::move(sent.text)};
+                     offsets[shard] = {.offset = sent.offset,
+                                       .text = std::move(sent.text),
+                                       .leader_epoch = sent.leader_epoch};
                    }
                  });
   with_coordinator<void>(
@@ -401,11 +484,32 @@ void serve(Job<OffsetFetch>& job) {
   });
 }
 
+void serve(Job<OffsetDelete>& job) {
+  using Topics = std::set<std::string>;
+  ShardsByTopic asked;
+  each_partition(
+      job, job.request.topics, job.response.topics,
+      [&](std::int32_t /*partition*/, OffsetDelete::Response::Partition& /*answer*/,
+          ShardKey shard) { asked[job.table().find(shard.stream)->name].insert(shard); });
+  with_coordinator<Topics>(
+      job, job.request.group,
+      [asked = std::move(asked)](Coordinator& coordinator, const ConsumerKey& key,
+                                 Tell<Topics> tell) {
+        coordinator.when_current(
+            [&coordinator, key, asked, tell = std::move(tell)](Decision<void> current) mutable {
+              if (!current) return tell(std::unexpected(current.error()));
+              delete_offsets(coordinator, key, asked, std::move(tell));
+            });
+      },
+      [&job](const Told<Topics>& subscribed) { report_deletion(job, subscribed); });
+}
+
 void serve(Job<ListGroups>& job) {
   if (const auto allowed = job.check({.right = Right::kLogin}); !allowed) {
     job.response.error = allowed.error().code;
     return;
   }
+  if (!passes(job.request.types, kClassicType)) return;
   const net::StreamRoute* const home = job.table().find(kConsumersStream);
   std::map<GroupId, std::vector<ShardKey>> shards;
   for (std::uint32_t number = 0; home != nullptr && number < home->shards.size(); ++number) {
@@ -417,12 +521,7 @@ void serve(Job<ListGroups>& job) {
   for (auto& [group, here] : shards) {
     auto back =
         job.back<Decision<GroupList>>([&job, visible](std::optional<Decision<GroupList>> list) {
-          if (!list) return;
-          // The group has no leader, so no node would list its consumer groups.
-          if (!*list) job.response.error = Code::kCoordinatorNotAvailable;
-          for (ListGroups::Response::Group& each : std::move(*list).value_or(GroupList())) {
-            if (visible(each.name)) job.response.groups.push_back(std::move(each));
-          }
+          if (list) add_groups(job, visible, *std::move(list));
         });
     static_cast<void>(job.router().on_group(
         group, [shards = std::move(here), back = std::move(back)](DataGroup& data) mutable {

@@ -37,6 +37,8 @@ void serve(Job<Produce>& job);
 
 // fetch.cc
 void serve(Job<Fetch>& job);
+
+// list_offsets.cc
 void serve(Job<ListOffsets>& job);
 
 // topics.cc
@@ -55,6 +57,7 @@ void serve(Job<Heartbeat>& job);
 void serve(Job<LeaveGroup>& job);
 void serve(Job<OffsetCommit>& job);
 void serve(Job<OffsetFetch>& job);
+void serve(Job<OffsetDelete>& job);
 void serve(Job<ListGroups>& job);
 void serve(Job<DescribeGroups>& job);
 void serve(Job<DeleteGroups>& job);

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -137,6 +138,26 @@ std::string_view state_name(Membership::Phase phase) {
   return "stable";
 }
 
+// Adds all shards of the streams that a consumer group reads. `shards` have an offset or a member.
+void add_shards(const ConsumersView& view, std::map<ShardKey, wire::ConsumedShard> shards,
+                const net::RoutingTable& table, wire::ConsumerGroupInfo& info) {
+  std::set<StreamId> streams;
+  for (const auto& [key, shard] : shards) streams.insert(key.stream);
+  for (const std::uint64_t id : view.members.unread_streams()) streams.insert(StreamId(id));
+  // Shards without an offset are listed too, or their records would be missing from the lag.
+  for (const StreamId id : streams) {
+    const net::StreamRoute* const stream = table.find(id);
+    for (std::uint32_t number = 0; stream != nullptr && number < stream->shards.size(); ++number) {
+      wire::ConsumedShard& shard = *info.add_shards();
+      const auto known = shards.find({.stream = id, .shard = ShardNumber(number)});
+      if (known != shards.end()) shard = std::move(known->second);
+      shard.set_stream(id.value());
+      shard.set_shard(number);
+      if (number == 0) shard.set_stream_name(stream->name);
+    }
+  }
+}
+
 void encode_view(const ConsumersView& view, const net::RoutingTable& table,
                  wire::ConsumerGroupInfo& info) {
   info.set_state(std::string(state_name(view.phase)));
@@ -158,15 +179,7 @@ void encode_view(const ConsumersView& view, const net::RoutingTable& table,
     out.set_client(member.client());
     out.set_host(member.host());
   }
-  std::optional<StreamId> named;
-  for (auto& [key, shard] : shards) {
-    const net::StreamRoute* const stream = table.find(key.stream);
-    if (stream == nullptr) continue;
-    shard.set_stream(key.stream.value());
-    shard.set_shard(key.shard.value());
-    if (std::exchange(named, key.stream) != key.stream) shard.set_stream_name(stream->name);
-    *info.add_shards() = std::move(shard);
-  }
+  add_shards(view, std::move(shards), table, info);
 }
 
 Answer list_page(const Coordinator& coordinator, const ConsumerKey& key, const std::string& after,

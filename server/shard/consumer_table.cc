@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -46,6 +47,7 @@ void encode_offsets(const CommittedOffsets& offsets, OffsetList& list) {
     out.set_shard(shard.shard.value());
     out.set_offset(committed.offset);
     out.set_text(committed.text);
+    if (committed.leader_epoch != -1) out.set_leader_epoch(committed.leader_epoch);
   }
 }
 
@@ -53,7 +55,9 @@ CommittedOffsets decode_offsets(const OffsetList& list) {
   CommittedOffsets offsets;
   for (const schema::CommittedOffset& each : list) {
     offsets[{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())}] = {
-        .offset = each.offset(), .text = each.text()};
+        .offset = each.offset(),
+        .text = each.text(),
+        .leader_epoch = each.has_leader_epoch() ? each.leader_epoch() : -1};
   }
   return offsets;
 }
@@ -96,13 +100,16 @@ Payload encode_for(const ConsumerKey& key, Fill fill) {
 
 void forget_stored(const schema::ForgetConsumers& forget, StoredConsumers& stored) {
   if (forget.has_idle_since_us() && stored.active > forget.idle_since_us()) return;
-  if (forget.streams().empty()) {
+  if (forget.streams().empty() && forget.shards().empty()) {
     stored = {};
     return;
   }
   const std::set<std::uint64_t> streams(forget.streams().begin(), forget.streams().end());
   std::erase_if(stored.offsets,
                 [&](const auto& each) { return streams.contains(each.first.stream.value()); });
+  for (const schema::ShardName& name : forget.shards()) {
+    stored.offsets.erase({.stream = StreamId(name.stream()), .shard = ShardNumber(name.shard())});
+  }
   stored.offset_bytes = bytes_of_offsets(stored.offsets);
 }
 
@@ -128,6 +135,17 @@ Payload encode_forget_consumers(const ConsumerKey& key, std::optional<TimeUs> id
 Payload encode_forget_streams(const ConsumerKey& key, const std::set<StreamId>& streams) {
   return encode_for(key, [&](schema::ConsumerCommand& body) {
     for (const StreamId stream : streams) body.mutable_forget()->add_streams(stream.value());
+  });
+}
+
+Payload encode_forget_shards(const ConsumerKey& key, const std::set<ShardKey>& shards) {
+  CHECK(!shards.empty());
+  return encode_for(key, [&](schema::ConsumerCommand& body) {
+    for (const ShardKey shard : shards) {
+      schema::ShardName& name = *body.mutable_forget()->add_shards();
+      name.set_stream(shard.stream.value());
+      name.set_shard(shard.shard.value());
+    }
   });
 }
 

@@ -40,6 +40,8 @@ struct Committed {
   std::int64_t offset = 0;
   // Whatever the client stores with it.
   std::string text{};
+  // The leader epoch of the last record read, as the client has sent it (KIP-320). -1: none.
+  std::int32_t leader_epoch = -1;
   friend bool operator==(const Committed&, const Committed&) = default;
 };
 using CommittedOffsets = std::map<ShardKey, Committed>;
@@ -48,7 +50,8 @@ using CommittedOffsets = std::map<ShardKey, Committed>;
 struct StoredConsumers {
   // By the id of the stream, so a new stream with an old name has no offsets.
   CommittedOffsets offsets;
-  // An encoded schema::ConsumerMembers, as of the last rebalance. Empty without members.
+  // An encoded schema::ConsumerMembers, as of the last rebalance. Empty if the consumer group has
+  // never had members.
   std::string members;
   // Stamp of the last commit or rebalance.
   TimeUs active = 0;
@@ -65,6 +68,9 @@ struct StoredConsumers {
                                               std::optional<TimeUs> idle_since);
 [[nodiscard]] Payload encode_forget_streams(const ConsumerKey& key,
                                             const std::set<StreamId>& streams);
+// `shards` must not be empty.
+[[nodiscard]] Payload encode_forget_shards(const ConsumerKey& key,
+                                           const std::set<ShardKey>& shards);
 
 // The consumer groups of all shards of a data group: a part of its replicated state.
 //

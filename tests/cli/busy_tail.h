@@ -140,9 +140,7 @@ class BusyClient final : public Client {
   Result<void> remove_key(std::string_view /*user*/, std::uint32_t /*number*/) override {
     return none();
   }
-  Result<std::vector<ConsumerGroup>> list_consumers(std::string_view /*name*/) override {
-    return none();
-  }
+  Result<ConsumerList> list_consumers(std::string_view /*name*/) override { return none(); }
   Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& /*seek*/,
                                                      const TailStart& /*to*/) override {
     return none();

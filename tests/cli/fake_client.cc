@@ -282,12 +282,12 @@ Result<std::string> FakeClient::set_log_level(std::string_view level) {
 
 // ---------------------------------------------------------------- consumer groups
 
-Result<std::vector<ConsumerGroup>> FakeClient::list_consumers(std::string_view name) {
+Result<ConsumerList> FakeClient::list_consumers(std::string_view name) {
   std::vector<ConsumerGroup> found;
   for (const auto& [known, group] : consumers) {
     if (name.empty() || name == known) found.push_back(group);
   }
-  if (name.empty() || !found.empty()) return found;
+  if (name.empty() || !found.empty()) return ConsumerList{.groups = std::move(found)};
   return fail(Errc::kNotFound, fmt::format("consumer group '{}' does not exist", name));
 }
 

@@ -104,7 +104,7 @@ class FakeClient final : public Client {
   Result<void> remove_user(std::string_view name) override;
   Result<NewKey> add_key(std::string_view user) override;
   Result<void> remove_key(std::string_view user, std::uint32_t number) override;
-  Result<std::vector<ConsumerGroup>> list_consumers(std::string_view name) override;
+  Result<ConsumerList> list_consumers(std::string_view name) override;
   // Moves every shard of the stream, or the chosen one, to `to.offset`.
   Result<std::vector<ConsumerOffset>> seek_consumers(const ConsumerSeek& seek,
                                                      const TailStart& to) override;

@@ -77,7 +77,8 @@ TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
   }
   ASSERT_TRUE(admin->forget_consumers("gone"));
   EXPECT_EQ(admin->list_consumers("gone").error().code(), Errc::kNotFound);
-  const ConsumerGroup::Shard shard = admin->list_consumers("shop-1").value().at(0).shards.at(0);
+  const ConsumerGroup::Shard shard =
+      admin->list_consumers("shop-1").value().groups.at(0).shards.at(0);
   EXPECT_EQ(shard.lag_records, 2U);
   EXPECT_GT(shard.lag_us, 0);
 

@@ -5,11 +5,18 @@ target_compile_definitions(kafka_tests PRIVATE
   LIGNUM_RECORDED_MESSAGES="${CMAKE_CURRENT_SOURCE_DIR}/recorded_messages.txt")
 
 lignum_test(kafka_session_tests
-  SOURCES failover_tests.cc session_tests.cc
+  SOURCES failover_tests.cc order_tests.cc session_tests.cc
   LIBRARIES lignum_kafka lignum_client lignum_peer lignum_sim LABELS server)
 lignum_test(kafka_node_tests
   SOURCES node_tests.cc record_tests.cc
   LIBRARIES lignum_app lignum_kafka lignum_client lignum_formats fmt::fmt LABELS server threads)
+
+find_program(PYTHON3 python3)
+if(PYTHON3 AND TARGET logd AND TARGET logctl)
+  add_test(NAME consumer_list COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/consumer_list_test.py
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(consumer_list PROPERTIES LABELS "server;e2e" TIMEOUT 120)
+endif()
 
 # Run by hand.
 add_executable(kafka_bench kafka_bench.cc)

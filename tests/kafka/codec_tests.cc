@@ -287,9 +287,18 @@ TEST(KafkaCodec, CommittedOffsets) {
 }
 
 TEST(KafkaCodec, ManagingConsumerGroups) {
-  expect_recorded<ListGroups>({}, {.throttle_ms = throttle(),
-                                   .error = error_code(),
-                                   .groups = {{.name = "Group", .protocol_type = "ProtocolType"}}});
+  expect_recorded<ListGroups>({.states = {"StatesFilter"}, .types = {"TypesFilter"}},
+                              {.throttle_ms = throttle(),
+                               .error = error_code(),
+                               .groups = {{.name = "Group",
+                                           .protocol_type = "ProtocolType",
+                                           .state = "GroupState",
+                                           .type = "GroupType"}}});
+  expect_recorded<OffsetDelete>({.group = "Group", .topics = topic_with(i32("Partition"))},
+                                {.error = error_code(),
+                                 .throttle_ms = throttle(),
+                                 .topics = topic_with<OffsetDelete::Response::Partition>(
+                                     {.partition = i32("Partition"), .error = error_code()})});
   const DescribeGroups::Response::Member member{.member = "MemberID",
                                                 .instance = "InstanceID",
                                                 .client = "ClientID",
@@ -385,6 +394,19 @@ TEST(KafkaCodec, NullIsNotEmpty) {
   EXPECT_EQ(decoded<Metadata>(empty, 1).value().topics, std::vector<std::string>());
   EXPECT_EQ(decoded<InitProducerId>("\xFF\xFF" + empty, 1).value().transactional_id, std::nullopt);
   EXPECT_EQ(decoded<InitProducerId>(std::string(6, '\0'), 1).value().transactional_id, "");
+}
+
+TEST(KafkaCodec, FlexibleVersionsSkipTagsAndHaveVarintLengths) {
+  // The header has tag 7 with two bytes, and the body tag 9 with one.
+  const std::string header = "\x01\x07\x02xy";
+  const std::string tags = "\x01\x09\x01z";
+  const std::string state(200, 's');
+  const std::string states = "\x02\xC9\x01" + state;
+  EXPECT_EQ(decoded<ListGroups>(header + states + tags, 4).value().states, std::vector{state});
+  EXPECT_EQ(encoded(ListGroups{.states = {state}}, 4), '\0' + states + '\0');
+  EXPECT_FALSE(decoded<ListGroups>(header + "\xFF\xFF\xFF\xFF\x0F" + tags, 4));
+  EXPECT_FALSE(decoded<ListGroups>(header + "\x81\x80\x80\x80\x80" + '\0' + tags, 4));
+  EXPECT_FALSE(decoded<ListGroups>("\xFF\xFF\xFF\xFF\x07", 3));
 }
 
 TEST(KafkaCodec, LengthsAreLimited) {

@@ -66,8 +66,9 @@ class ConsumerTableTest : public ::testing::Test {
     EXPECT_TRUE(state.consumers().groups() == before);
   }
 
-  const CommittedOffsets some = {{shard_key(1, 0), {.offset = 5, .text = "five"}},
-                                 {shard_key(2, 3), {.offset = -7}}};
+  const CommittedOffsets some = {
+      {shard_key(1, 0), {.offset = 5, .text = "five", .leader_epoch = 0}},
+      {shard_key(2, 3), {.offset = -7}}};
   ShardState state;
   std::uint64_t index = 0;
   testing::Pairs checkpoint;
@@ -87,6 +88,14 @@ TEST_F(ConsumerTableTest, OffsetsAndMembersSurviveARestart) {
     EXPECT_EQ(find(named(name))->members, "members");
     EXPECT_EQ(find(named(name))->active, stamp());
   }
+}
+
+TEST_F(ConsumerTableTest, DeletedOffsetsStayDeletedAndOthersKeepTheirEpoch) {
+  apply(encode_commit_offsets(named("g"), some));
+  apply(encode_forget_shards(named("g"), {shard_key(2, 3), shard_key(1, 1)}));
+  restart();
+  ASSERT_NE(find(named("g")), nullptr);
+  EXPECT_EQ(find(named("g"))->offsets, (CommittedOffsets{*some.begin()}));
 }
 
 TEST_F(ConsumerTableTest, NothingIsKeptOfAGroupWithoutOffsetsAndMembers) {

@@ -13,6 +13,7 @@
 
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/consumers.pb.h"
 #include "net/wire/moment.h"
 #include "raft/base/types.h"
 #include "server/consumers/coordinator.h"
@@ -216,6 +217,122 @@ TEST_F(KafkaSessions, AGroupWithAMemberKeepsItsOffsets) {
   EXPECT_EQ(committed(), 5);
 }
 
+class KafkaGroups : public KafkaSessions {
+ protected:
+  // Returns the only member of a stable group. It is assigned partition 0 of each topic.
+  JoinGroup::Response subscribe(const std::vector<std::string>& topics,
+                                const std::string& type = "consumer") {
+    JoinGroup join = join_of();
+    join.protocol_type = type;
+    join.protocols.at(0).data = {encoded(ConsumerSubscription{.topics = topics}, 0)};
+    const auto member = client->call(join);
+    ConsumerAssignment assignment;
+    for (const std::string& name : topics)
+      assignment.topics.push_back({.name = name, .partitions = {0}});
+    SyncGroup sync = sync_of(member);
+    sync.assignments.at(0).assignment = {encoded(assignment, 0)};
+    EXPECT_EQ(client->call(sync).error, Code::kNone);
+    return member;
+  }
+  void leave(const JoinGroup::Response& member) {
+    const LeaveGroup request{.group = kGroup, .member = member.member, .members = {}};
+    EXPECT_EQ(client->call(request, 2).error, Code::kNone);
+  }
+  // "state/protocol type", on which DescribeGroups and ListGroups must agree.
+  std::string state() {
+    const auto described = client->call(DescribeGroups{.groups = {kGroup}}).groups.at(0);
+    const auto listed = client->call(ListGroups()).groups;
+    const std::string text = described.state + "/" + described.protocol_type;
+    EXPECT_EQ(text, listed.empty() ? "Dead/" : listed[0].state + "/" + listed[0].protocol_type);
+    return text;
+  }
+  OffsetDelete::Response delete_offsets(std::vector<std::int32_t> partitions) {
+    return client->call(OffsetDelete{.group = kGroup, .topics = in_topic(std::move(partitions))});
+  }
+  // The shards that `logctl consumers` shows, with their offsets.
+  std::string native_shards() {
+    wire::Request request;
+    request.mutable_consumers()->set_name(kGroup);
+    request.mutable_consumers()->mutable_list();
+    wire::ConsumerGroups page;
+    EXPECT_TRUE(page.ParseFromString(joined(node->call(request).value().payload)));
+    std::string text;
+    for (const wire::ConsumedShard& shard : page.groups().at(0).shards()) {
+      text += shard.stream_name() + "/" + std::to_string(shard.shard()) + "=" +
+              (shard.has_committed() ? std::to_string(shard.committed()) : "-") + " ";
+    }
+    return text;
+  }
+};
+
+TEST_F(KafkaGroups, GroupWithoutOffsetsIsEmptyForTenMinutes) {
+  EXPECT_EQ(state(), "Dead/");
+  const auto member = subscribe({kTopic}, "connect");
+  EXPECT_EQ(state(), "Stable/connect");
+  leave(member);
+  node->world.advance(9 * 60 * net::kSecond);
+  EXPECT_EQ(state(), "Empty/connect");
+  node->world.advance(4 * 60 * net::kSecond);
+  EXPECT_EQ(state(), "Dead/");
+}
+
+TEST_F(KafkaGroups, GroupIsDeletedBeforeItsLastDepartureIsStored) {
+  const auto member = client->call(join_of());
+  EXPECT_EQ(state(), "CompletingRebalance/consumer");
+  node->world.hold_flushes(true);
+  leave(member);
+  client->send(DeleteGroups{.groups = {kGroup}});
+  node->world.hold_flushes(false);
+  EXPECT_EQ(client->receive<DeleteGroups>().groups.at(0).error, Code::kNone);
+  EXPECT_EQ(state(), "Dead/");
+}
+
+TEST_F(KafkaGroups, ListFiltersByStateAndType) {
+  ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
+  EXPECT_EQ(state(), "Empty/");
+  EXPECT_EQ(client->call(ListGroups{.states = {"Stable", "EMPTY"}}).groups.size(), 1U);
+  EXPECT_EQ(client->call(ListGroups{.states = {"Stable"}}).groups.size(), 0U);
+  EXPECT_EQ(client->call(ListGroups{.types = {"Classic"}}).groups.size(), 1U);
+  EXPECT_EQ(client->call(ListGroups{.types = {"consumer"}}).groups.size(), 0U);
+}
+
+TEST_F(KafkaGroups, LeaderEpochOfACommitIsReturned) {
+  OffsetCommit commit = commit_of(5);
+  commit.topics.at(0).partitions.at(0).leader_epoch = 2;
+  ASSERT_EQ(first_of(client->call(commit)).error, Code::kNone);
+  EXPECT_EQ(first_of(client->call(committed_offset())).leader_epoch, 2);
+  EXPECT_EQ(first_of(client->call(OffsetFetch{.group = kGroup, .topics = {}})).leader_epoch, 2);
+  ASSERT_EQ(first_of(client->call(commit_of(6))).error, Code::kNone);
+  EXPECT_EQ(first_of(client->call(committed_offset())).leader_epoch, -1);
+}
+
+TEST_F(KafkaGroups, OffsetDeleteSparesSubscribedTopics) {
+  EXPECT_EQ(delete_offsets({0}).error, Code::kGroupIdNotFound);
+  auto member = subscribe({kTopic});
+  ASSERT_EQ(first_of(client->call(commit_of(5, member))).error, Code::kNone);
+  EXPECT_EQ(first_of(delete_offsets({0})).error, Code::kGroupSubscribedToTopic);
+  leave(member);
+  member = subscribe({"other"}, "connect");
+  EXPECT_EQ(delete_offsets({0}).error, Code::kNonEmptyGroup);
+  leave(member);
+  subscribe({"other"});
+  EXPECT_EQ(first_of(delete_offsets({1})).error, Code::kNone);
+  EXPECT_EQ(first_of(delete_offsets({2})).error, Code::kUnknownTopicOrPartition);
+  EXPECT_EQ(committed(), 5);
+  EXPECT_EQ(first_of(delete_offsets({0})).error, Code::kNone);
+  EXPECT_EQ(committed(), -1);
+}
+
+TEST_F(KafkaGroups, ShardsWithoutACommitStayListedAfterTheLastMember) {
+  ASSERT_EQ(client->call(creation_of("unread", 1)).topics.at(0).error, Code::kNone);
+  const auto member = subscribe({kTopic, "unread"});
+  ASSERT_EQ(first_of(client->call(commit_of(5, member))).error, Code::kNone);
+  leave(member);
+  EXPECT_EQ(native_shards(), "app/0=5 /1=- unread/0=- ");
+  EXPECT_EQ(first_of(delete_offsets({0})).error, Code::kNone);
+  EXPECT_EQ(native_shards(), "unread/0=- ");
+}
+
 class KafkaRights : public KafkaSessions {
  protected:
   using Rules = std::vector<std::pair<std::string, std::string>>;
@@ -288,6 +405,7 @@ class KafkaRights : public KafkaSessions {
             .resources = {{.type = kTopicResource, .name = kTopic, .changes = {}}}},
         resource);
     ask(CreatePartitions{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}}, topic);
+    ask(OffsetDelete{.group = kGroup, .topics = in_topic<std::int32_t>({0})}, whole);
     ask(DeleteGroups{.groups = {kGroup}}, group);
     ask(DeleteTopics{.topics = {kTopic}}, topic);
     return errors;
@@ -339,10 +457,17 @@ TEST_F(KafkaRights, EachRightAllowsItsRequests) {
             "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs");
   EXPECT_EQ(allowed(*log_in("g", {{"group", kGroup}})),
             "FindCoordinator JoinGroup Heartbeat LeaveGroup SyncGroup DescribeGroups ListGroups "
-            "InitProducerId DeleteGroups");
+            "InitProducerId DeleteGroups OffsetDelete");
   EXPECT_EQ(allowed(*log_in("m", {{"manage", "app*"}})),
             "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
             "DescribeConfigs AlterConfigs CreatePartitions IncrementalAlterConfigs");
+}
+
+TEST_F(KafkaRights, OffsetDeleteNeedsTheRightToReadTheTopic) {
+  const OffsetDelete request{.group = kGroup, .topics = in_topic<std::int32_t>({0})};
+  EXPECT_EQ(first_of(log_in("g", {{"group", kGroup}})->call(request)).error,
+            Code::kTopicAuthorizationFailed);
+  EXPECT_EQ(committed(), 5);
 }
 
 TEST_F(KafkaRights, OnlyAWriterCreatesAMissingTopic) {

@@ -23,6 +23,34 @@ std::string text_from(Bytes bytes) {
 
 }  // namespace
 
+std::int32_t Reader::take_varint() {
+  std::uint64_t number = 0;
+  for (unsigned shift = 0; ok_ && shift < 32; shift += 7) {
+    std::int8_t byte = 0;
+    (*this)(byte);
+    number |= std::uint64_t{static_cast<std::uint8_t>(byte) & 0x7FU} << shift;
+    if (byte >= 0 && std::in_range<std::int32_t>(number)) return static_cast<std::int32_t>(number);
+  }
+  ok_ = false;
+  return 0;
+}
+
+template <class Fixed>
+std::int32_t Reader::take_length() {
+  if (flexible_) return take_varint() - 1;
+  Fixed length = -1;
+  (*this)(length);
+  return length;
+}
+
+void Reader::tags() {
+  for (std::int32_t left = take_varint(); ok_ && left > 0; --left) {
+    // The number of the tag, and then its size.
+    static_cast<void>(take_varint());
+    static_cast<void>(take(take_varint()));
+  }
+}
+
 std::optional<Bytes> Reader::take(std::int32_t length) {
   if (!ok_ || length == -1) return std::nullopt;
   const auto bytes =
@@ -32,8 +60,7 @@ std::optional<Bytes> Reader::take(std::int32_t length) {
 }
 
 std::optional<std::size_t> Reader::take_count() {
-  std::int32_t count = -1;
-  (*this)(count);
+  const std::int32_t count = take_length<std::int32_t>();
   if (count == -1) return std::nullopt;
   ok_ = count >= 0 && static_cast<std::size_t>(count) <= kElementsMax - elements_;
   if (!ok_) return std::nullopt;
@@ -60,24 +87,26 @@ void Reader::operator()(std::string& text) {
 }
 
 void Reader::operator()(std::optional<std::string>& text) {
-  std::int16_t length = -1;
-  (*this)(length);
+  const std::int32_t length = take_length<std::int16_t>();
   const auto bytes = take(length);
   text = bytes ? std::optional(text_from(*bytes)) : std::nullopt;
 }
 
 void Reader::operator()(Blob& blob) {
-  std::int32_t length = -1;
-  (*this)(length);
+  const std::int32_t length = take_length<std::int32_t>();
   blob.bytes = text_from(take(length).value_or(Bytes()));
 }
 
 void Reader::operator()(Records& records) {
-  std::int32_t length = -1;
-  (*this)(length);
+  const std::int32_t length = take_length<std::int32_t>();
   const std::size_t at = cursor_.position();
   const auto bytes = take(length);
   if (bytes && !bytes->empty()) records.pieces = {bytes_.slice(at, bytes->size())};
+}
+
+void Writer::put_varint(std::uint32_t number) {
+  for (; number >= 0x80U; number >>= 7U) bytes_.push_back(static_cast<std::byte>(number | 0x80U));
+  bytes_.push_back(static_cast<std::byte>(number));
 }
 
 void Writer::append(std::string_view text) {
@@ -87,24 +116,24 @@ void Writer::append(std::string_view text) {
 
 void Writer::operator()(const std::string& text) {
   const auto kept = std::string_view(text).substr(0, std::numeric_limits<std::int16_t>::max());
-  (*this)(static_cast<std::int16_t>(kept.size()));
+  put_length(static_cast<std::int16_t>(kept.size()));
   append(kept);
 }
 
 void Writer::operator()(const std::optional<std::string>& text) {
   if (text) return (*this)(*text);
-  (*this)(std::int16_t{-1});
+  put_length(std::int16_t{-1});
 }
 
 void Writer::operator()(const Blob& blob) {
-  (*this)(static_cast<std::int32_t>(blob.bytes.size()));
+  put_length(static_cast<std::int32_t>(blob.bytes.size()));
   append(blob.bytes);
 }
 
 void Writer::operator()(const Records& records) {
   std::size_t bytes = 0;
   for (const Payload& piece : records.pieces) bytes += piece.size();
-  (*this)(static_cast<std::int32_t>(bytes));
+  put_length(static_cast<std::int32_t>(bytes));
   for (const Payload& piece : records.pieces) inserted_.emplace_back(bytes_.size(), piece);
 }
 

@@ -1,6 +1,6 @@
 #pragma once
 
-// Kafka's encoding of messages, in the versions before KIP-482 ("flexible versions"): big-endian
+// Kafka's encoding of messages, which before KIP-482 ("flexible versions") is: big-endian
 // numbers, strings with a length of 16 bits, bytes and arrays with one of 32; -1 is null.
 //
 // A message is a struct that lists its fields once, in the order of the wire:
@@ -8,6 +8,12 @@
 //     void fields(auto& f) { f(partition), f.since(9, leader_epoch), f(offset); }
 //
 // Reader and Writer both go through that list. A field that a version lacks keeps its default.
+//
+// A request or response that declares kFlexibleFrom has the flexible encoding from that version on:
+// lengths are varints that count from 1, and every struct ends with tagged fields. So does the
+// header, whose tags are treated as the beginning of the message. Tags are skipped, and none is
+// sent.
+//
 // Everything here is pure.
 
 #include <concepts>
@@ -74,6 +80,7 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kUnsupportedCompressionType = 76,
   kGroupMaxSizeReached = 81,
   kFencedInstanceId = 82,
+  kGroupSubscribedToTopic = 86,
   kInvalidRecord = 87,
 };
 
@@ -103,7 +110,20 @@ class Fields {
  private:
   friend Self;
   explicit Fields(std::int16_t version) : version_(version) {}
+  // Reads or writes a struct.
+  template <class Message>
+  void visit(Message& message) {
+    Self& self = static_cast<Self&>(*this);
+    if constexpr (requires { Message::kFlexibleFrom; }) {
+      flexible_ = version_ >= Message::kFlexibleFrom;
+      if (flexible_) self.tags();
+    }
+    message.fields(self);
+    if (flexible_) self.tags();
+  }
+
   const std::int16_t version_;
+  bool flexible_ = false;
 };
 
 // Decodes fields. After the first one that is cut off or invalid, ok() is false and the others keep
@@ -151,10 +171,16 @@ class Reader : public Fields<Reader> {
   template <class Message>
     requires requires(Message message, Reader reader) { message.fields(reader); }
   void operator()(Message& message) {
-    message.fields(*this);
+    visit(message);
   }
 
  private:
+  friend Fields;
+  void tags();
+  [[nodiscard]] std::int32_t take_varint();
+  // Returns -1 for null. `Fixed` is its type in the versions that are not flexible.
+  template <class Fixed>
+  [[nodiscard]] std::int32_t take_length();
   // Both return nothing for null, and after a failure.
   [[nodiscard]] std::optional<Bytes> take(std::int32_t length);
   [[nodiscard]] std::optional<std::size_t> take_count();
@@ -186,21 +212,29 @@ class Writer : public Fields<Writer> {
   void operator()(const Records& records);
   template <class Element>
   void operator()(std::vector<Element>& array) {
-    (*this)(static_cast<std::int32_t>(array.size()));
+    put_length(static_cast<std::int32_t>(array.size()));
     for (Element& element : array) (*this)(element);
   }
   template <class Element>
   void operator()(std::optional<std::vector<Element>>& array) {
     if (array) return (*this)(*array);
-    (*this)(std::int32_t{-1});
+    put_length(std::int32_t{-1});
   }
   template <class Message>
     requires requires(Message message, Writer writer) { message.fields(writer); }
   void operator()(Message& message) {
-    message.fields(*this);
+    visit(message);
   }
 
  private:
+  friend Fields;
+  void tags() { put_varint(0); }
+  void put_varint(std::uint32_t number);
+  // -1 is null. Its type counts only in the versions that are not flexible.
+  void put_length(std::signed_integral auto length) {
+    if (!flexible_) return (*this)(length);
+    put_varint(static_cast<std::uint32_t>(length + 1));
+  }
   void append(std::string_view text);
 
   // Begins with room for the length.

@@ -88,6 +88,13 @@ struct SyncGroup {
   };
 };
 
+// How the data of a member of the protocol type "consumer" begins.
+struct ConsumerSubscription {
+  std::int16_t version = 0;
+  std::vector<std::string> topics;
+  void fields(auto& f) { f(version), f(topics); }
+};
+
 // How an assignment of the protocol type "consumer" begins.
 struct ConsumerAssignment {
   std::int16_t version = 0;
@@ -191,13 +198,31 @@ struct OffsetFetch {
   };
 };
 
-struct ListGroups {
-  void fields(auto& /*f*/) {}
+struct OffsetDelete {
+  std::string group;
+  std::vector<TopicOf<std::int32_t>> topics;
+  void fields(auto& f) { f(group), f(topics); }
 
   struct Response {
+    using Partition = OffsetCommit::Response::Partition;
+    Code error = Code::kNone;
+    std::int32_t throttle_ms = 0;
+    std::vector<TopicOf<Partition>> topics;
+    void fields(auto& f) { f(error), f(throttle_ms), f(topics); }
+  };
+};
+
+struct ListGroups {
+  static constexpr std::int16_t kFlexibleFrom = 3;
+  // Only groups with one of these states (KIP-518) and types (KIP-848). Empty: all.
+  std::vector<std::string> states{}, types{};
+  void fields(auto& f) { f.since(4, states), f.since(5, types); }
+
+  struct Response {
+    static constexpr std::int16_t kFlexibleFrom = ListGroups::kFlexibleFrom;
     struct Group {
-      std::string name, protocol_type;
-      void fields(auto& f) { f(name), f(protocol_type); }
+      std::string name, protocol_type, state, type;
+      void fields(auto& f) { f(name), f(protocol_type), f.since(4, state), f.since(5, type); }
     };
     std::int32_t throttle_ms = 0;
     Code error = Code::kNone;

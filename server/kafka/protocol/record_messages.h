@@ -21,8 +21,8 @@ struct ApiVersions {
   // Version 3 has the name of the client's library, which is not needed.
   void fields(auto& /*f*/) {}
 
-  // Version 3 is the only flexible message. With fewer than 127 keys and no tags, it differs only
-  // in the length of the array and in a zero after each struct.
+  // Version 3 is flexible, but its header has no tags. With fewer than 127 keys and no tags, it
+  // differs only in the length of the array and in a zero after each struct.
   struct Response {
     struct Range {
       std::int16_t key = 0, lowest = 0, highest = 0;

@@ -17,9 +17,9 @@ import (
 // Key, lowest and highest version, as in server/kafka/apis.cc.
 var apis = [][3]int16{
 	{0, 0, 7}, {1, 4, 11}, {2, 1, 5}, {3, 0, 8}, {8, 1, 7}, {9, 1, 5}, {10, 0, 2}, {11, 0, 5},
-	{12, 0, 3}, {13, 0, 3}, {14, 0, 3}, {15, 0, 4}, {16, 0, 2}, {17, 0, 1}, {18, 0, 3}, {19, 0, 4},
+	{12, 0, 3}, {13, 0, 3}, {14, 0, 3}, {15, 0, 4}, {16, 0, 5}, {17, 0, 1}, {18, 0, 3}, {19, 0, 4},
 	{20, 0, 3}, {21, 0, 1}, {22, 0, 1}, {32, 0, 3}, {33, 0, 1}, {36, 0, 1}, {37, 0, 1}, {42, 0, 1},
-	{44, 0, 0},
+	{44, 0, 0}, {47, 0, 0},
 }
 
 // These keep their defaults: tagged fields, and flags that must differ from their neighbours.
@@ -61,13 +61,20 @@ func fill(value reflect.Value, name string) {
 type message interface {
 	Key() int16
 	SetVersion(int16)
+	IsFlexible() bool
 	AppendTo([]byte) []byte
 }
 
 func record(each message, kind string, version int16) {
 	fill(reflect.ValueOf(each).Elem(), "")
 	each.SetVersion(version)
-	fmt.Printf("%d %d %s x%x\n", each.Key(), version, kind, each.AppendTo(nil))
+	// Lignum's codec counts the tagged fields of the header as part of the message, except in
+	// ApiVersions.
+	var tags []byte
+	if each.IsFlexible() && each.Key() != 18 {
+		tags = []byte{0}
+	}
+	fmt.Printf("%d %d %s x%x\n", each.Key(), version, kind, each.AppendTo(tags))
 }
 
 func main() {

@@ -1,0 +1,61 @@
+"""`logctl consumers ls` says when its lags or its list are partial.
+
+Usage: consumer_list_test.py DIRECTORY_OF_PROGRAMS
+"""
+
+import json
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "http"))
+from node import Node
+
+NAMES = [f"group-{number:02}" for number in range(24)]
+
+
+def logctl(node, *words, text="", check=True):
+    return subprocess.run([node.programs / "logctl", "-e", node.endpoint, *words], input=text,
+                          capture_output=True, text=True, check=check, timeout=60)
+
+
+def objects(result):
+    return [json.loads(line) for line in result.stdout.splitlines()]
+
+
+def check_shard_without_commit(node):
+    logctl(node, "streams", "create", "orders", "--shards", "2")
+    logctl(node, "append", "orders/0", "--expect-offset", "0", text="a\nb\nc\n")
+    for name in NAMES:
+        logctl(node, "consumers", "seek", name, "orders/1", "--from", "end")
+    groups = objects(logctl(node, "consumers", "ls", "-o", "json"))
+    assert [(each["name"], each.get("lag_partial")) for each in groups] == [
+        (name, True) for name in NAMES], groups
+    shards = objects(logctl(node, "consumers", "describe", NAMES[0], "-o", "json"))[0]["shards"]
+    assert [(each.get("committed"), each["next"]) for each in shards] == [(None, 3), (0, 0)], shards
+
+
+def check_halted_group(node):
+    node.stop()
+    (node.folder / "data/groups/3/manifest").write_bytes(b"damaged" * 100)
+    node.start("0")
+    readable = [name for name in NAMES
+                if logctl(node, "consumers", "describe", name, check=False).stdout]
+    assert 0 < len(readable) < len(NAMES), readable
+    listed = logctl(node, "consumers", "ls", "-o", "json", check=False)
+    assert [each["name"] for each in objects(listed)] == readable, listed
+    assert listed.returncode != 0 and "the list is partial" in listed.stderr, listed
+
+
+def main():
+    with tempfile.TemporaryDirectory() as folder:
+        node = Node(sys.argv[1], pathlib.Path(folder))
+        try:
+            check_shard_without_commit(node)
+            check_halted_group(node)
+        finally:
+            node.stop()
+
+
+main()
