@@ -98,7 +98,7 @@ void declare_streams(CLI::App& app, Words& words) {
   CLI::App* create = streams->add_subcommand("create", "Create a stream");
   create
       ->add_option("STREAM", words.create.stream,
-                   "Its name: 1 to 249 of [A-Za-z0-9._-], not starting with '-' or '__'")
+                   "Its name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
       ->required();
   create->add_option("-s,--shards", words.shards,
                      "Number of shards; it cannot change later [the node's default: 4]");

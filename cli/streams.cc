@@ -226,6 +226,9 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
   session.terminal.data(fmt::format("{} (id {}), kept {}, created {}\n", stream.name,
                                     stream.id.value(), retention_text(stream),
                                     short_time(stream.created, session.global.zone)));
+  for (const auto& [name, value] : stream.config) {
+    session.terminal.data(fmt::format("  {}={}\n", name, value));
+  }
   Table table({"SHARD", "GROUP", "START", "NEXT", "RECORDS", "SIZE", "PRODUCERS", "LAST APPEND"});
   for (const auto& shard : stream.shards) {
     if (shard.unavailable) {

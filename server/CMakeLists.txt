@@ -11,6 +11,7 @@ lignum_library(lignum_state
     meta/move_book.cc
     meta/placement.cc
     meta/shard_balance.cc
+    meta/stream_config.cc
     meta/stream_limits.cc
     meta/stream_settings.cc
     meta/user_book.cc
@@ -112,10 +113,12 @@ lignum_library(lignum_kafka
     kafka/fetch.cc
     kafka/kafka_session.cc
     kafka/list_offsets.cc
+    kafka/log_dirs.cc
     kafka/login.cc
     kafka/metadata.cc
     kafka/produce.cc
     kafka/protocol/codec.cc
+    kafka/topic_config.cc
     kafka/topics.cc
   PUBLIC lignum_service lignum_wire
   PRIVATE lignum_client lignum_options)

@@ -172,6 +172,8 @@ struct StreamDescription {
   std::vector<Shard> shards;
   // Set only by list_streams: this user has some right on the stream, but may not read it.
   bool unreadable = false;
+  // The topic settings that Kafka clients have set, by name (docs/kafka.md).
+  std::map<std::string, std::string> config{};
 };
 
 // A record that was read. The views are valid until the next call of Tail::next.

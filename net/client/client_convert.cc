@@ -55,6 +55,9 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
   if (stream.retention_bytes() >= 0) {
     description.retention_bytes = static_cast<std::uint64_t>(stream.retention_bytes());
   }
+  for (const wire::ConfigEntry& entry : stream.config()) {
+    description.config.emplace(entry.name(), entry.value());
+  }
   for (const wire::ShardPlacement& placement : stream.shards()) {
     StreamDescription::Shard shard;
     shard.number = ShardNumber(placement.shard());

@@ -134,6 +134,10 @@ json::object json_stream(const StreamDescription& stream) {
   out["shards"] = stream.shards.size();
   if (stream.retention) out["retention_ms"] = stream.retention->count();
   if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
+  if (!stream.config.empty()) {
+    json::object& config = out["config"].emplace_object();
+    for (const auto& [name, value] : stream.config) config[name] = value;
+  }
   out["created"] = rfc3339(stream.created, Zone::kUtc);
   return out;
 }

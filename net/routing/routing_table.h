@@ -28,6 +28,9 @@
 
 namespace lignum::net {
 
+// Kafka's topic settings by name (server/meta/stream_config.h).
+using StreamConfig = std::map<std::string, std::string, std::less<>>;
+
 struct StreamRoute {
   StreamId id;
   std::string name;
@@ -37,6 +40,8 @@ struct StreamRoute {
   std::int64_t retention_bytes = -1;  // -1: unlimited
   TimeUs created = 0;
   std::map<ShardNumber, MovedShard> moved{};
+  // Only the settings that were set explicitly.
+  StreamConfig config{};
 
   // `shard` must exist. One that has never moved has section 0 alone.
   [[nodiscard]] std::vector<Section> sections(ShardNumber shard) const;
@@ -50,9 +55,10 @@ struct StreamRoute {
 // The version of the commands in the logs: it rises when older replicas would not understand one. A
 // node tells its version when it joins and when it says hello; 0: it did not. Raise it together
 // with storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users; 3: consumer
-// groups; 4: moves of shards.
-inline constexpr std::uint32_t kCommandVersion = 4;
+// groups; 4: moves of shards; 5: topic settings.
+inline constexpr std::uint32_t kCommandVersion = 5;
 inline constexpr std::uint32_t kMovesCommandVersion = 4;
+inline constexpr std::uint32_t kConfigCommandVersion = 5;
 
 struct NodeRoute {
   ReplicaId replica;

@@ -60,7 +60,7 @@ Result<void> check_user(const User& user, Right right, std::string_view name) {
                             user.name, user.name));
   }
   TRY(check_stream_name(name));
-  if (name.starts_with("__")) {
+  if (right != Right::kGroup && is_internal_stream(name)) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("'{}' is internal: only administrators may use it", name));
   }
@@ -108,7 +108,8 @@ std::optional<Right> right_of(std::string_view name) {
 bool Rule::allows(Right wanted, std::string_view called) const {
   if (right == Right::kAdmin) return wanted != Right::kToken;
   const bool any = wanted == Right::kAnyRight && right != Right::kGroup;
-  if ((wanted != right && !any) || called.starts_with("__")) return false;
+  if (wanted != right && !any) return false;
+  if (right != Right::kGroup && is_internal_stream(called)) return false;
   if (!names.ends_with('*')) return names == called;
   return called.starts_with(std::string_view(names).substr(0, names.size() - 1));
 }

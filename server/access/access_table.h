@@ -41,8 +41,8 @@ enum class Right : std::uint8_t {
 struct Rule {
   Right right = Right::kRead;
   std::string names;
-  // True if the rule allows `wanted` on what is so called. Names that begin with "__" are internal:
-  // only kAdmin covers them.
+  // True if the rule allows `wanted` on what is so called. Only kAdmin covers the internal
+  // stream `__consumer_offsets`.
   [[nodiscard]] bool allows(Right wanted, std::string_view called) const;
   friend bool operator==(const Rule&, const Rule&) = default;
 };

@@ -32,6 +32,7 @@
 #include "server/group/requests.h"
 #include "server/meta/cluster_map.h"
 #include "server/meta/meta_state.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
 #include "server/replica/replica.h"
 #include "server/replica/upkeep.h"
@@ -57,6 +58,22 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
                                        .after = section.after});
     }
   }
+}
+
+// Validates the settings that a request gives for a stream with `shards` shards. Only those can
+// differ from an existing stream.
+Result<StreamSettings> requested_settings(const CreateStreamRequest& request, std::size_t shards) {
+  TRY_ASSIGN(stream,
+             update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
+                           {.retention_ms = request.retention_ms,
+                            .retention_bytes = request.retention_bytes,
+                            .config = request.config}));
+  return StreamSettings{
+      .shards = request.shards,
+      .retention_ms = request.retention_ms ? std::optional(stream.retention_ms) : std::nullopt,
+      .retention_bytes =
+          request.retention_bytes ? std::optional(stream.retention_bytes) : std::nullopt,
+      .config = std::move(stream.config)};
 }
 
 // A group that another node leads is looked after there; whoever begins to lead it looks again.
@@ -372,7 +389,8 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       .shards = request.shards.value_or(defaults_.shards),
       .retention_ms = request.retention_ms.value_or(defaults_.retention_ms),
       .retention_bytes = request.retention_bytes.value_or(defaults_.retention_bytes),
-      .pick = pick_id()};
+      .pick = pick_id(),
+      .config = request.config};
   const bool exists = state_->table()->find(command.name) != nullptr;
   // Names that older versions allowed stay valid.
   if (const auto valid = check_new_stream_name(command.name);
@@ -382,10 +400,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   if (const auto valid = check_shard_count(command.shards); !valid) {
     return reply(refuse(valid.error()));
   }
-  if (const auto valid = check_retention("retention_ms", command.retention_ms); !valid) {
-    return reply(refuse(valid.error()));
-  }
-  if (const auto valid = check_retention("retention_bytes", command.retention_bytes); !valid) {
+  if (const auto valid = requested_settings(request, command.shards); !valid) {
     return reply(refuse(valid.error()));
   }
   if (exists) {
@@ -412,10 +427,9 @@ void MetaGroup::created(const CreateStreamRequest& request, bool existed,
   if (stream == nullptr) {
     return reply(refuse(Errc::kUnavailable, "the stream was deleted meanwhile; retry"));
   }
-  // Only what the creator said can differ.
-  const auto same = check_same_settings(*stream, {.shards = request.shards,
-                                                  .retention_ms = request.retention_ms,
-                                                  .retention_bytes = request.retention_bytes});
+  const auto wanted = requested_settings(request, stream->shards.size());
+  if (!wanted) return reply(refuse(wanted.error()));
+  const auto same = check_same_settings(*stream, *wanted);
   if (!same) return reply(refuse(same.error()));
   settle_shards(*stream, request.deadline_monotonic_us,
                 [outcome = CreateStreamOutcome{.stream = *stream, .existed = existed},
@@ -449,7 +463,8 @@ void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::Str
   propose(
       encode_change_stream({.name = request.name,
                             .retention_ms = request.retention_ms,
-                            .retention_bytes = request.retention_bytes}),
+                            .retention_bytes = request.retention_bytes,
+                            .config = request.config}),
       request.deadline_monotonic_us,
       [this, deadline = request.deadline_monotonic_us,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {

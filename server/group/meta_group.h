@@ -28,6 +28,7 @@
 #include "server/group/stream_sizes.h"
 #include "server/meta/meta_state.h"
 #include "server/meta/move_book.h"
+#include "server/meta/stream_config.h"
 #include "server/replica/replica.h"
 #include "server/router.h"
 #include "server/shard/shard_state.h"
@@ -50,6 +51,8 @@ struct CreateStreamRequest {
   std::int64_t deadline_monotonic_us = 0;
   // The node makes it for itself, so it may have a reserved name.
   bool internal = false;
+  // Topic settings. They take precedence over the retention above.
+  ConfigChanges config{};
 };
 
 // Absent settings stay unchanged.
@@ -58,6 +61,7 @@ struct ChangeStreamRequest {
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
   std::int64_t deadline_monotonic_us = 0;
+  ConfigChanges config{};
 };
 
 struct CreateStreamOutcome {

@@ -65,6 +65,7 @@ constexpr std::array kApis = {
     api<InitProducerId>(22, "InitProducerId", 0, 1, Right::kLogin),
     api<DescribeConfigs>(32, "DescribeConfigs", 0, 3, Right::kAnyRight),
     api<AlterConfigs>(33, "AlterConfigs", 0, 1, Right::kManage),
+    api<DescribeLogDirs>(35, "DescribeLogDirs", 0, 1, Right::kAnyRight),
     api<SaslAuthenticate>(kSaslAuthenticateKey, "SaslAuthenticate", 0, 1, Right::kNothing),
     api<CreatePartitions>(37, "CreatePartitions", 0, 1, Right::kManage),
     api<DeleteGroups>(42, "DeleteGroups", 0, 1, Right::kLogin),

@@ -176,7 +176,8 @@ Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) 
   if (const auto valid = check_stream_name(name); !valid) {
     return trouble(Code::kInvalidTopic, valid.error().message());
   }
-  if (name == kConsumersStream && right_ != Right::kAnyRight) {
+  // It is listed, so tools ask for its offsets and patterns subscribe to it.
+  if (name == kConsumersStream && right_ != Right::kAnyRight && right_ != Right::kRead) {
     return trouble(Code::kInvalidTopic,
                    "this topic is internal and has no records; see 'logctl consumers'");
   }

@@ -50,6 +50,9 @@ void serve(Job<DescribeConfigs>& job);
 void serve(Job<AlterConfigs>& job);
 void serve(Job<IncrementalAlterConfigs>& job);
 
+// log_dirs.cc
+void serve(Job<DescribeLogDirs>& job);
+
 // consumers.cc
 void serve(Job<JoinGroup>& job);
 void serve(Job<SyncGroup>& job);

@@ -176,8 +176,9 @@ class Description {
     const StreamFilter visible =
         visible_streams(job_.router(), job_.broker().node.access, job_.link().caller);
     job_.table().visit_after({}, [&](const net::StreamRoute& stream) {
-      if (stream.name != kConsumersStream && visible(stream.name)) {
-        job_.response.topics.push_back({.name = stream.name});
+      if (visible(stream.name)) {
+        job_.response.topics.push_back(
+            {.name = stream.name, .internal = stream.name == kConsumersStream});
       }
       return true;
     });
@@ -189,10 +190,15 @@ class Description {
     const auto stream = job_.find_stream(name);
     if (stream) return;
     topic.error = stream.error().code;
-    const bool may_create = job_.request.may_create && check_new_stream_name(name) &&
+    const bool may_create = job_.request.may_create &&
                             check_need(job_.router(), job_.broker().node.access, job_.link().caller,
                                        {.right = Right::kWrite, .name = name});
     if (topic.error != Code::kUnknownTopicOrPartition || !may_create) return;
+    if (const auto valid = check_new_stream_name(name); !valid) {
+      // The client would retry until its timeout if the topic were only unknown.
+      topic.error = Code::kInvalidTopic;
+      return job_.link().warn("topic '" + name + "' was not created: " + valid.error().message());
+    }
     topic.error = Code::kLeaderNotAvailable;
     if (created_ == kCreatedAtOnceMax) return;
     ++created_;

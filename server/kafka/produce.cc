@@ -24,6 +24,7 @@
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/topic_config.h"
 #include "server/shard/producer_table.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
@@ -155,6 +156,13 @@ void append(Job<Produce>& job, Batch batch) {
   if (header) {
     if (header->codec() != Codec::kNone) job.link().has_unpacked = true;
     clear_broker_fields(batch.bytes.unshare());
+  }
+  const net::StreamRoute& stream = *job.table().find(batch.shard.stream);
+  const TimeMs now = job.router().now().wall_us / 1000;
+  if (const auto allowed = check_topic_limits(stream, batch.bytes.bytes(), now); !allowed) {
+    batch.answer->error = allowed.error().code;
+    return job.link().warn(
+        fmt::format("a batch for '{}' was refused: {}", stream.name, allowed.error().message));
   }
   wire::Request request;
   request.set_deadline_ms(

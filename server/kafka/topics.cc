@@ -3,15 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -26,6 +23,8 @@
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
+#include "server/kafka/topic_config.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
 #include "server/service/call.h"
 
@@ -36,79 +35,9 @@ namespace {
 // Topics that one request may create, change or delete.
 constexpr std::size_t kChangesMax = 1000;
 
-struct FixedSetting {
-  std::string_view name;
-  std::string_view value;
-  // Why no other value is accepted. Empty: any is, because no client can notice a difference.
-  std::string_view why{};
-};
-
-// What Lignum does for every stream, in Kafka's words.
-constexpr std::array<FixedSetting, 5> kFixedSettings = {{
-    {.name = "cleanup.policy", .value = "delete", .why = "Lignum does not compact topics"},
-    {.name = "compression.type", .value = "producer"},
-    {.name = "max.message.bytes", .value = "1048588", .why = "a record has at most 1 MiB"},
-    {.name = "message.timestamp.type",
-     .value = "CreateTime",
-     .why = "records keep the time that their producer gave them"},
-    {.name = "unclean.leader.election.enable", .value = "false"},
-}};
-
-// These are about files and replicas, which Lignum handles in its own way.
-constexpr std::array<std::string_view, 7> kIgnoredSettings = {"segment.",
-                                                              "flush.",
-                                                              "index.",
-                                                              "min.insync.replicas",
-                                                              "preallocate",
-                                                              "file.delete.delay.ms",
-                                                              "message.format.version"};
-
-Checked<std::int64_t> parse_limit(const Setting& setting, std::int64_t by_default) {
-  if (!setting.value) return by_default;
-  const std::string& text = *setting.value;
-  std::int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size() && number >= -1) return number;
-  return trouble(Code::kInvalidConfig,
-                 fmt::format("{} must be a number from 0 on, or -1 for no limit", setting.name));
-}
-
-Checked<void> check_fixed(const Setting& setting) {
-  const auto* const fixed = std::ranges::find(kFixedSettings, setting.name, &FixedSetting::name);
-  if (fixed == kFixedSettings.end()) {
-    const auto covers = [&](std::string_view start) { return setting.name.starts_with(start); };
-    if (std::ranges::any_of(kIgnoredSettings, covers)) return {};
-    return trouble(
-        Code::kInvalidConfig,
-        fmt::format("Lignum has no setting '{}'; a topic has retention.ms and retention.bytes",
-                    cut_text(setting.name, kStreamNameBytesMax)));
-  }
-  if (fixed->why.empty() || !setting.value || *setting.value == fixed->value) return {};
-  return trouble(Code::kInvalidConfig,
-                 fmt::format("{} must be {}: {}", fixed->name, fixed->value, fixed->why));
-}
-
-// Sets the retention in a request to create or change a stream that has `shards`.
-template <class Wish>
-Checked<void> apply_settings(const std::vector<Setting>& settings, std::size_t shards,
-                             const MetaDefaults& defaults, Wish& wish) {
-  for (const Setting& setting : settings) {
-    if (setting.name == "retention.ms") {
-      TRY_ASSIGN(limit, parse_limit(setting, defaults.retention_ms));
-      wish.set_retention_ms(limit);
-    } else if (setting.name == "retention.bytes") {
-      TRY_ASSIGN(limit, parse_limit(setting, defaults.retention_bytes));
-      // Kafka's limit is for each partition, Lignum's for the whole stream.
-      const bool each = setting.value && limit > 0;
-      if (each && __builtin_mul_overflow(limit, static_cast<std::int64_t>(shards), &limit))
-        limit = -1;
-      wish.set_retention_bytes(limit);
-    } else {
-      TRY(check_fixed(setting));
-    }
-  }
-  return {};
-}
+// Settings in one DescribeConfigs response: all of about 10,000 topics. Each takes 200 bytes of
+// memory.
+constexpr std::size_t kDescribedSettingsMax = 400'000;
 
 Trouble trouble_of(const Error& error) {
   const auto with = [&error](Code code) {
@@ -154,7 +83,10 @@ Checked<wire::CreateStreamRequest> wish_for(const Exchange& exchange,
   wire::CreateStreamRequest wish;
   wish.set_name(topic.name);
   wish.set_shards(shards);
-  TRY(apply_settings(topic.settings, shards, defaults, wish));
+  TRY_ASSIGN(changes, changes_in(topic.settings));
+  TRY(checked_update({.id = {}, .name = topic.name, .shards = std::vector<GroupId>(shards)},
+                     changes, defaults));
+  encode_config(changes, *wish.mutable_config());
   return wish;
 }
 
@@ -176,41 +108,25 @@ void confirm_afterwards(Exchange& exchange) {
   exchange.then([&exchange] { exchange.confirm(); });
 }
 
-Checked<void> alter(Exchange& exchange, const Checked<std::vector<Setting>>& settings,
-                    bool only_check, Altered::Resource& answer) {
+template <class Resource>
+Checked<void> alter(Exchange& exchange, const Resource& resource, bool only_check,
+                    Altered::Resource& answer) {
   if (answer.type != kTopicResource) {
     return trouble(Code::kInvalidRequest,
                    "only topics can be changed here; the settings of a node are those of logd");
   }
   TRY_ASSIGN(stream, exchange.find_stream(answer.name));
-  if (!settings) return std::unexpected(settings.error());
+  TRY_ASSIGN(changes, changes_in(resource, *stream));
+  TRY_ASSIGN(update, checked_update(*stream, std::move(changes), exchange.broker().defaults));
+  if (only_check || update.config.empty()) return {};
   net::Call call;
   wire::ChangeStreamRequest& wish = *call.request.mutable_change_stream();
   wish.set_name(answer.name);
-  TRY(apply_settings(*settings, stream->shards.size(), exchange.broker().defaults, wish));
-  if (!only_check && (wish.has_retention_ms() || wish.has_retention_bytes())) {
-    change_catalogue(exchange, std::move(call), "change stream", answer);
-  }
+  if (update.retention_ms) wish.set_retention_ms(*update.retention_ms);
+  if (update.retention_bytes) wish.set_retention_bytes(*update.retention_bytes);
+  encode_config(update.config, *wish.mutable_config());
+  change_catalogue(exchange, std::move(call), "change stream", answer);
   return {};
-}
-
-Checked<std::vector<Setting>> settings_in(const AlterConfigs::Resource& resource) {
-  std::vector<Setting> settings = {{.name = "retention.ms", .value = std::nullopt},
-                                   {.name = "retention.bytes", .value = std::nullopt}};
-  settings.insert(settings.end(), resource.settings.begin(), resource.settings.end());
-  return settings;
-}
-
-Checked<std::vector<Setting>> settings_in(const IncrementalAlterConfigs::Resource& resource) {
-  std::vector<Setting> settings;
-  for (const IncrementalAlterConfigs::Change& change : resource.changes) {
-    const bool sets = change.operation == IncrementalAlterConfigs::kSet;
-    if (!sets && change.operation != IncrementalAlterConfigs::kDelete) {
-      return trouble(Code::kInvalidConfig, "no setting of Lignum is a list; set or delete it");
-    }
-    settings.push_back({.name = change.name, .value = sets ? change.value : std::nullopt});
-  }
-  return settings;
 }
 
 template <class Request>
@@ -220,47 +136,53 @@ void alter_all(Job<Request>& job) {
     const auto& resource = job.request.resources[i];
     Altered::Resource& answer = job.response.resources[i];
     answer = {.type = resource.type, .name = resource.name};
-    const auto begun = i < kChangesMax
-                           ? alter(job, settings_in(resource), job.request.only_check, answer)
-                           : too_many();
+    const auto begun =
+        i < kChangesMax ? alter(job, resource, job.request.only_check, answer) : too_many();
     if (!begun) set_trouble(answer, begun.error());
   }
   confirm_afterwards(job);
 }
 
-Checked<std::vector<DescribeConfigs::Response::Entry>> settings_of(
-    const Exchange& exchange, const DescribeConfigs::Resource& resource) {
-  using Response = DescribeConfigs::Response;
-  std::vector<Response::Entry> entries;
-  const auto add = [&](std::string_view name, std::string value, bool is_default, bool read_only) {
-    const auto& wanted = resource.settings;
-    if (wanted && !wanted->empty() && std::ranges::count(*wanted, name) == 0) return;
-    entries.push_back({.name = std::string(name),
+using Entries = std::vector<DescribeConfigs::Response::Entry>;
+
+Entries broker_settings(const MetaDefaults& defaults) {
+  Entries entries;
+  const auto add = [&entries](std::string name, std::string value, ConfigType type) {
+    entries.push_back({.name = std::move(name),
                        .value = std::move(value),
-                       .read_only = read_only,
-                       .is_default = is_default,
-                       .source = is_default ? Response::kDefault : Response::kOfTopic});
+                       .read_only = true,
+                       .is_default = true,
+                       .source = DescribeConfigs::Response::kDefault,
+                       .type = static_cast<std::int8_t>(type)});
   };
-  const MetaDefaults& defaults = exchange.broker().defaults;
+  add("auto.create.topics.enable", "true", ConfigType::kBoolean);
+  add("num.partitions", std::to_string(defaults.shards), ConfigType::kInt);
+  add("log.retention.ms", std::to_string(defaults.retention_ms), ConfigType::kLong);
+  return entries;
+}
+
+Checked<Entries> settings_of(const Job<DescribeConfigs>& job,
+                             const DescribeConfigs::Resource& resource) {
+  Entries entries;
   if (resource.type == kBrokerResource) {
-    TRY(exchange.check({.right = Right::kLogin}));
-    add("auto.create.topics.enable", "true", true, true);
-    add("num.partitions", std::to_string(defaults.shards), true, true);
-    add("log.retention.ms", std::to_string(defaults.retention_ms), true, true);
-    return entries;
-  }
-  if (resource.type != kTopicResource) {
+    TRY(job.check({.right = Right::kLogin}));
+    entries = broker_settings(job.broker().defaults);
+  } else if (resource.type == kTopicResource) {
+    TRY_ASSIGN(stream, job.find_stream(resource.name));
+    entries = describe_config(*stream, job.broker().defaults);
+  } else {
     return trouble(Code::kInvalidRequest, "only topics and brokers have settings");
   }
-  TRY_ASSIGN(stream, exchange.find_stream(resource.name));
-  const std::int64_t bytes = stream->retention_bytes;
-  const auto shards = static_cast<std::int64_t>(stream->shards.size());
-  add("retention.ms", std::to_string(stream->retention_ms),
-      stream->retention_ms == defaults.retention_ms, false);
-  add("retention.bytes", std::to_string(bytes < 0 ? bytes : bytes / shards),
-      bytes == defaults.retention_bytes, false);
-  for (const FixedSetting& fixed : kFixedSettings)
-    add(fixed.name, std::string(fixed.value), true, true);
+  if (const auto& wanted = resource.settings; wanted && !wanted->empty()) {
+    std::erase_if(entries, [&wanted](const auto& entry) {
+      return std::ranges::count(*wanted, entry.name) == 0;
+    });
+  }
+  entries.shrink_to_fit();
+  if (!job.request.wants_synonyms) return entries;
+  for (auto& entry : entries) {
+    entry.synonyms.push_back({.name = entry.name, .value = entry.value, .source = entry.source});
+  }
   return entries;
 }
 
@@ -273,7 +195,9 @@ void trim_before(Exchange& exchange, ShardKey shard, std::uint64_t offset,
   trim.set_before_offset(offset);
   exchange.ask_node(std::move(request), {}, [&answer](const wire::Response& reply) {
     if (const auto error = net::failure_of(reply)) {
-      answer.error = code_of(error->code());
+      // The topic is compacted.
+      const bool forbidden = error->code() == Errc::kInvalidArgument;
+      answer.error = forbidden ? Code::kPolicyViolation : code_of(error->code());
     } else {
       answer.start_offset = static_cast<std::int64_t>(reply.trim().start_offset());
     }
@@ -356,13 +280,16 @@ void serve(Job<DeleteRecords>& job) {
 }
 
 void serve(Job<DescribeConfigs>& job) {
+  std::size_t described = 0;
   for (const DescribeConfigs::Resource& resource : job.request.resources) {
     DescribeConfigs::Response::Resource answer{.type = resource.type, .name = resource.name};
-    // Each one takes a thousand bytes of memory.
-    auto settings = job.response.resources.size() < kStreamsMax
-                        ? settings_of(job, resource)
-                        : trouble(Code::kPolicyViolation, "too many in one request");
+    auto settings =
+        described < kDescribedSettingsMax
+            ? settings_of(job, resource)
+            : trouble(Code::kPolicyViolation,
+                      "too many settings in one request; describe fewer topics at once");
     if (settings) {
+      described += settings->size();
       answer.settings = *std::move(settings);
     } else {
       set_trouble(answer, settings.error());

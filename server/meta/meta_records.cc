@@ -26,6 +26,7 @@
 #include "server/meta/meta_state.h"
 #include "server/meta/move_book.h"
 #include "server/meta/placement.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
 #include "storage/format/byte_order.h"
 #include "storage/node/state_store.h"
@@ -95,6 +96,7 @@ std::string stream_record(const net::StreamRoute& stream) {
   record.set_retention_bytes(stream.retention_bytes);
   record.set_created_us(stream.created);
   encode_moved(stream, record);
+  encode_config(stream.config, *record.mutable_config());
   return record.SerializeAsString();
 }
 
@@ -130,6 +132,7 @@ Payload encode_create_stream(const CreateStreamCommand& command) {
   body.set_retention_ms(command.retention_ms);
   body.set_retention_bytes(command.retention_bytes);
   body.set_pick(command.pick);
+  encode_config(command.config, *body.mutable_config());
   return payload_of(out);
 }
 
@@ -139,6 +142,7 @@ Payload encode_change_stream(const ChangeStreamCommand& command) {
   body.set_name(command.name);
   if (command.retention_ms) body.set_retention_ms(*command.retention_ms);
   if (command.retention_bytes) body.set_retention_bytes(*command.retention_bytes);
+  encode_config(command.config, *body.mutable_config());
   return payload_of(out);
 }
 
@@ -227,11 +231,13 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kForgetSection:
     case schema::MetaCommand::kBalanceOff:
       return net::kMovesCommandVersion;
-    case schema::MetaCommand::kInitCluster:
     case schema::MetaCommand::kCreateStream:
+      return parsed.create_stream().config().empty() ? 0 : net::kConfigCommandVersion;
+    case schema::MetaCommand::kChangeStream:
+      return parsed.change_stream().config().empty() ? 0 : net::kConfigCommandVersion;
+    case schema::MetaCommand::kInitCluster:
     case schema::MetaCommand::kDeleteStream:
     case schema::MetaCommand::kAllocateProducers:
-    case schema::MetaCommand::kChangeStream:
     case schema::MetaCommand::kAddNode:
     case schema::MetaCommand::kSetAddress:
     case schema::MetaCommand::kRemoveNode:
@@ -384,6 +390,9 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
                           .retention_bytes = record.retention_bytes(),
                           .created = record.created_us()};
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
+  for (const schema::ConfigRecord& entry : record.config()) {
+    stream.config.emplace(entry.name(), entry.value());
+  }
   TRY(decode_moved(record, stream));
   streams_.emplace(id, std::move(stream));
   table_ = nullptr;

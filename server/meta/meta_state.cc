@@ -25,6 +25,7 @@
 #include "raft/membership.h"
 #include "server/meta/cluster_map.h"
 #include "server/meta/placement.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
 #include "storage/format/record_batch.h"
 
@@ -180,16 +181,16 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs
   if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialised yet");
   if (auto checked = check_stream_name(command.name()); !checked) return checked.error();
   if (auto checked = check_shard_count(command.shards()); !checked) return checked.error();
-  if (auto checked = check_retention("retention_ms", command.retention_ms()); !checked) {
-    return checked.error();
-  }
-  if (auto checked = check_retention("retention_bytes", command.retention_bytes()); !checked) {
-    return checked.error();
-  }
+  auto wanted = update_stream(
+      {.id = {}, .name = command.name(), .shards = std::vector<GroupId>(command.shards())},
+      {.retention_ms = command.retention_ms(),
+       .retention_bytes = command.retention_bytes(),
+       .config = decode_config(command.config())});
+  if (!wanted) return wanted.error();
   if (const net::StreamRoute* stream = find(command.name())) {
     const auto same = check_same_settings(*stream, {.shards = command.shards(),
-                                                    .retention_ms = command.retention_ms(),
-                                                    .retention_bytes = command.retention_bytes()});
+                                                    .retention_ms = wanted->retention_ms,
+                                                    .retention_bytes = wanted->retention_bytes});
     if (!same) return same.error();
     return StreamCreated{.id = stream->id, .existed = true};
   }
@@ -199,12 +200,10 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs
   }
   const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
   next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);
-  streams_.emplace(id, net::StreamRoute{.id = id,
-                                        .name = command.name(),
-                                        .shards = place_stream(id, command.shards(), data_groups_),
-                                        .retention_ms = command.retention_ms(),
-                                        .retention_bytes = command.retention_bytes(),
-                                        .created = now});
+  wanted->id = id;
+  wanted->shards = place_stream(id, command.shards(), data_groups_);
+  wanted->created = now;
+  streams_.emplace(id, *std::move(wanted));
   by_name_.emplace(command.name(), id);
   catalogue_changed(id);
   return StreamCreated{.id = id};
@@ -216,18 +215,12 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", command.name()));
   }
   net::StreamRoute& stream = streams_.at(found->id);
-  const auto retention_ms =
-      command.has_retention_ms() ? command.retention_ms() : stream.retention_ms;
-  const auto retention_bytes =
-      command.has_retention_bytes() ? command.retention_bytes() : stream.retention_bytes;
-  if (auto checked = check_retention("retention_ms", retention_ms); !checked) {
-    return checked.error();
-  }
-  if (auto checked = check_retention("retention_bytes", retention_bytes); !checked) {
-    return checked.error();
-  }
-  stream.retention_ms = retention_ms;
-  stream.retention_bytes = retention_bytes;
+  StreamUpdate update{.config = decode_config(command.config())};
+  if (command.has_retention_ms()) update.retention_ms = command.retention_ms();
+  if (command.has_retention_bytes()) update.retention_bytes = command.retention_bytes();
+  auto updated = update_stream(stream, update);
+  if (!updated) return updated.error();
+  stream = *std::move(updated);
   catalogue_changed(stream.id);
   return StreamChanged{.id = stream.id};
 }

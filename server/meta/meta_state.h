@@ -36,6 +36,7 @@
 #include "server/meta/cluster_map.h"
 #include "server/meta/move_book.h"
 #include "server/meta/placement.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/user_book.h"
 #include "storage/node/state_store.h"
 
@@ -72,6 +73,7 @@ struct CreateStreamCommand {
   std::int64_t retention_bytes = -1;
   // A random number that selects one of the reserved ids for the stream.
   std::uint64_t pick = 0;
+  ConfigChanges config{};
 };
 
 // Settings that are absent stay as they are.
@@ -79,6 +81,7 @@ struct ChangeStreamCommand {
   std::string name;
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
+  ConfigChanges config{};
 };
 
 // Payloads of kCommand entries. The caller has checked names and counts (stream_settings.h); apply

@@ -20,6 +20,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/meta/meta_state.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
 #include "server/shard/shard_records.h"
 
@@ -116,8 +117,13 @@ Result<void> check_move(const net::StreamRoute& stream, ShardNumber shard, Group
                             to.value(), groups.size()));
   }
   // Their state can be larger than an entry.
-  if (stream.name.starts_with("__")) {
+  if (is_internal_stream(stream.name)) {
     return fail(Errc::kInvalidArgument, "the shards of internal streams do not move");
+  }
+  if (is_compacted(stream)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("stream '{}' has cleanup.policy=compact, so its shards do not move",
+                            stream.name));
   }
   const std::vector<net::Section> sections = stream.sections(shard);
   if (sections.size() <= net::kOlderSectionsMax &&

@@ -7,6 +7,7 @@
 #include <array>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -14,6 +15,7 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "server/shard/consumer_table.h"
 
 namespace lignum::server {
 
@@ -56,18 +58,19 @@ Result<void> check_new_name(std::string_view what, std::string_view name) {
         Errc::kInvalidArgument,
         fmt::format("a {} name must not begin with '-': a command line takes it for a flag", what));
   }
-  if (name.starts_with("__")) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("{} names that begin with '__' are reserved for Lignum itself; choose "
-                            "another",
-                            what));
-  }
   return {};
 }
 
 Result<void> check_stream_name(std::string_view name) { return check_name("stream", name); }
 
-Result<void> check_new_stream_name(std::string_view name) { return check_new_name("stream", name); }
+bool is_internal_stream(std::string_view name) { return name == kConsumersStream; }
+
+Result<void> check_new_stream_name(std::string_view name) {
+  if (!is_internal_stream(name)) return check_new_name("stream", name);
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("the stream name '{}' is reserved for Lignum itself; choose another", name));
+}
 
 Result<void> check_shard_count(std::uint32_t shards) {
   if (shards == 0 || shards > kShardsPerStreamMax) {
@@ -113,6 +116,11 @@ Result<void> check_same_settings(const net::StreamRoute& stream, const StreamSet
   compare("shards", stream.shards.size(), wanted.shards, std::identity());
   compare("retention", stream.retention_ms, wanted.retention_ms, print_time);
   compare("retention_bytes", stream.retention_bytes, wanted.retention_bytes, print_bytes);
+  for (const auto& [name, value] : wanted.config) {
+    const auto found = stream.config.find(name);
+    compare(name, found == stream.config.end() ? "the default" : found->second,
+            std::optional(value), std::identity());
+  }
   if (differ.empty()) return {};
   return fail(Errc::kAlreadyExists,
               fmt::format("stream '{}' exists with {}", stream.name, fmt::join(differ, ", ")));

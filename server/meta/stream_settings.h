@@ -13,7 +13,7 @@
 namespace lignum::server {
 
 // Checks the name, the number of shards and the retention of a stream. Names follow Kafka's rules
-// for topics, and new ones must not begin with '-' or '__'.
+// for topics, and new ones must not begin with '-'.
 
 inline constexpr std::size_t kStreamNameBytesMax = 249;
 inline constexpr std::uint32_t kShardsPerStreamMax = 1024;
@@ -28,9 +28,11 @@ inline constexpr std::size_t kStreamsMax = 50'000;
 // not repeat bytes that a terminal could interpret as commands.
 [[nodiscard]] Result<void> check_stream_name(std::string_view name);
 
+// True for the one stream that Lignum keeps for itself, `__consumer_offsets`.
+[[nodiscard]] bool is_internal_stream(std::string_view name);
+
 // The check for a new stream of a user. The name must also not begin with '-', because command
-// lines take that for a flag, nor with '__', which marks internal streams. Older entries and images
-// may contain such names; they stay valid.
+// lines take that for a flag, nor be that of the internal stream.
 [[nodiscard]] Result<void> check_new_stream_name(std::string_view name);
 
 // Valid: 1 .. kShardsPerStreamMax.
@@ -44,6 +46,7 @@ struct StreamSettings {
   std::optional<std::uint32_t> shards;
   std::optional<std::int64_t> retention_ms;
   std::optional<std::int64_t> retention_bytes;
+  net::StreamConfig config{};
 };
 
 // Fails with kAlreadyExists if the stream has other settings than `wanted`. The message names each

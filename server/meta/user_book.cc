@@ -102,9 +102,9 @@ Result<void> check_rule(const Rule& rule) {
   if (name.contains('*')) {
     return fail(Errc::kInvalidArgument, "in a rule, '*' may only be the last character of a name");
   }
-  if (name.starts_with("__")) {
+  if (rule.right != Right::kGroup && is_internal_stream(rule.names)) {
     return fail(Errc::kInvalidArgument,
-                "names that begin with '__' are internal; only the right 'admin' covers them");
+                fmt::format("'{}' is internal; only the right 'admin' covers it", rule.names));
   }
   return check_name(rule.right == Right::kGroup ? "consumer group" : "stream", name);
 }
@@ -117,6 +117,11 @@ bool is_administrator(const User& user) {
 
 Result<void> check_user(const User& user) {
   TRY(check_new_name("user", user.name));
+  // See Caller::kNode and Caller::kAnybody.
+  if (user.name.starts_with("__")) {
+    return fail(Errc::kInvalidArgument,
+                "user names that begin with '__' are reserved for Lignum itself; choose another");
+  }
   std::size_t bytes = user.name.size();
   for (const Rule& rule : user.rules) {
     TRY(check_rule(rule));

@@ -7,12 +7,14 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
 #include "server/group/requests.h"
+#include "server/meta/stream_config.h"
 #include "server/router.h"
 #include "server/service/call.h"
 #include "server/service/sections.h"
@@ -59,6 +61,20 @@ Result<Payload> with_times(Bytes batch, TimeMs now) {
   return Payload(std::move(built));
 }
 
+// Compaction keeps the newest record of each key, so a record without one has no meaning there.
+Result<void> check_keys(const net::StreamRoute& stream, Bytes batch) {
+  if (!requires_keys(stream)) return {};
+  TRY_ASSIGN(reader, BatchReader::open(batch));
+  while (true) {
+    TRY_ASSIGN(record, reader.next());
+    if (record == nullptr) return {};
+    if (record->key) continue;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("stream '{}' has cleanup.policy=compact, so every record needs a key",
+                            stream.name));
+  }
+}
+
 }  // namespace
 
 void serve_append(const Router& router, Call call, Respond respond) {
@@ -77,6 +93,9 @@ void serve_append(const Router& router, Call call, Respond respond) {
     summary = validate_batch(call.payload.bytes());
   }
   if (!summary) return respond(failure(summary.error()));
+  if (const auto keyed = check_keys(**stream, call.payload.bytes()); !keyed) {
+    return respond(failure(keyed.error()));
+  }
   if (const auto& producer = summary->producer; producer) {
     const auto known = check_producer(router, producer->id);
     if (!known) return respond(failure(known.error()));

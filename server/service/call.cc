@@ -16,6 +16,7 @@
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/group/requests.h"
+#include "server/meta/stream_config.h"
 #include "server/router.h"
 #include "server/service/rights.h"
 #include "server/shard/consumer_table.h"
@@ -125,6 +126,7 @@ void encode_stream(const net::StreamRoute& stream, wire::StreamInfo& info) {
   info.set_retention_ms(stream.retention_ms);
   info.set_retention_bytes(stream.retention_bytes);
   info.set_created_us(stream.created);
+  encode_config(stream.config, *info.mutable_config());
 }
 
 bool StreamsPage::add(const net::StreamRoute& stream) {

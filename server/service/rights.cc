@@ -87,8 +87,8 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
       return need_of_stream(Right::kWrite, request.append().stream(), table);
     case Body::kCreateStream: {
       const wire::CreateStreamRequest& create = request.create_stream();
-      const bool plain =
-          !create.has_shards() && !create.has_retention_ms() && !create.has_retention_bytes();
+      const bool plain = !create.has_shards() && !create.has_retention_ms() &&
+                         !create.has_retention_bytes() && create.config().empty();
       return Need{.right = plain ? Right::kWrite : Right::kManage, .name = create.name()};
     }
     case Body::kChangeStream:

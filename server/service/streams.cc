@@ -22,6 +22,7 @@
 #include "server/group/data_group.h"
 #include "server/group/meta_group.h"
 #include "server/group/requests.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
 #include "server/router.h"
 #include "server/service/call.h"
@@ -79,7 +80,8 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
 void serve_create_stream(const Router& router, const Call& call, Respond respond) {
   const wire::CreateStreamRequest& wanted = call.request.create_stream();
   CreateStreamRequest request{.name = wanted.name(),
-                              .deadline_monotonic_us = call.deadline_monotonic_us};
+                              .deadline_monotonic_us = call.deadline_monotonic_us,
+                              .config = decode_config(wanted.config())};
   if (wanted.has_shards()) request.shards = wanted.shards();
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
@@ -252,6 +254,14 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
                 std::int64_t deadline_monotonic_us, Respond respond) {
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
+  const auto table = router.table();
+  if (const net::StreamRoute* const stream = table->find(shard.stream);
+      stream != nullptr && is_compacted(*stream)) {
+    return respond(
+        failure(Error(Errc::kInvalidArgument,
+                      fmt::format("stream '{}' has cleanup.policy=compact, so it cannot be trimmed",
+                                  stream->name))));
+  }
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto sent =
       router.on_group(group, [shard, before = Offset(wanted.before_offset()),
@@ -272,7 +282,8 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   const auto valid = check_stream_name(wanted.name());
   if (!valid) return respond(failure(valid.error()));
   ChangeStreamRequest request{.name = wanted.name(),
-                              .deadline_monotonic_us = call.deadline_monotonic_us};
+                              .deadline_monotonic_us = call.deadline_monotonic_us,
+                              .config = decode_config(wanted.config())};
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
   router.on_meta(

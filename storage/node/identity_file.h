@@ -32,8 +32,8 @@ inline constexpr std::uint32_t kDataFormatVersion = 5;
 inline constexpr std::uint32_t kDataFormatVersionMembers = 6;
 // A running node raises its version to this when all nodes understand the newest commands, because
 // an older build would take them for damage. To be raised with net::kCommandVersion. 7: users;
-// 9: consumer groups; 10: moves of shards.
-inline constexpr std::uint32_t kDataFormatVersionCommands = 10;
+// 9: consumer groups; 10: moves of shards; 11: topic settings.
+inline constexpr std::uint32_t kDataFormatVersionCommands = 11;
 // A node raises its version to this before it packs its first segment.
 inline constexpr std::uint32_t kDataFormatVersionPacked = 8;
 // This build reads all versions from kDataFormatVersion to this one.

@@ -11,7 +11,8 @@ import urllib.request
 class Node:
     """A logd with a new data directory, on free ports."""
 
-    def __init__(self, programs, folder):
+    def __init__(self, programs, folder, flags=()):
+        self.flags = flags
         self.programs = pathlib.Path(programs)
         self.folder = folder
         self.start("0")
@@ -21,7 +22,7 @@ class Node:
         with log.open("wb") as output:
             self.process = subprocess.Popen(
                 [self.programs / "logd", "--data", self.folder / "data",
-                 "--listen", "127.0.0.1:0", "--http", f"127.0.0.1:{port}"],
+                 "--listen", "127.0.0.1:0", "--http", f"127.0.0.1:{port}", *self.flags],
                 stdout=output, stderr=subprocess.STDOUT)
         deadline = time.monotonic() + 20
         while not (ready := re.search(r"HTTP on 127\.0\.0\.1:(\d+)", log.read_text())):

@@ -386,6 +386,19 @@ TEST(KafkaCodec, Settings) {
       altered);
 }
 
+TEST(KafkaCodec, DescribeLogDirs) {
+  expect_recorded<DescribeLogDirs>(
+      {.topics = topic_with(i32("Partitions"))},
+      {.throttle_ms = throttle(),
+       .directories = {{.error = error_code(),
+                        .path = "Dir",
+                        .topics = topic_with<DescribeLogDirs::Response::Partition>(
+                            {.partition = i32("Partition"),
+                             .bytes = i64("Size"),
+                             .offset_lag = i64("OffsetLag"),
+                             .is_future = true})}}});
+}
+
 TEST(KafkaCodec, NullIsNotEmpty) {
   const std::string null(4, '\xFF');
   const std::string empty(4, '\0');

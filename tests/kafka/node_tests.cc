@@ -68,7 +68,7 @@ TEST_F(KafkaNode, WithUsersAStrangerIsRefused) {
 }
 
 TEST_F(KafkaNode, MetadataCreatesATopicIfItMay) {
-  Metadata request{.topics = std::vector<std::string>{"new", "no name", "__mine"},
+  Metadata request{.topics = std::vector<std::string>{"new", "no name", "-mine"},
                    .may_create = false};
   EXPECT_EQ(client->call(request).topics.at(0).error, Code::kUnknownTopicOrPartition);
   EXPECT_FALSE(native->describe_stream("new"));
@@ -81,7 +81,7 @@ TEST_F(KafkaNode, MetadataCreatesATopicIfItMay) {
   EXPECT_EQ(reply.topics.at(0).partitions.size(),
             native->describe_stream("new").value().shards.size());
   EXPECT_EQ(reply.topics.at(1).error, Code::kInvalidTopic);
-  EXPECT_NE(reply.topics.at(2).error, Code::kNone);
+  EXPECT_EQ(reply.topics.at(2).error, Code::kInvalidTopic);
   EXPECT_EQ(client->call(Metadata()).topics.size(), 2U);
   request.topics->clear();
   EXPECT_EQ(client->call(request, 1).topics.size(), 0U);
@@ -97,7 +97,7 @@ TEST_F(KafkaNode, TopicsThatCannotBeAreRefused) {
   EXPECT_EQ(create(creation_of("b", -2)).error, Code::kInvalidPartitions);
   EXPECT_EQ(create(creation_of(std::string(kConsumersStream), 1)).error, Code::kInvalidTopic);
   for (const char* name : {"cleanup.policy", "retention.ms", "invented"}) {
-    const auto refused = create(creation_of("b", 1, {{.name = name, .value = "compact"}}));
+    const auto refused = create(creation_of("b", 1, {{.name = name, .value = "shred"}}));
     EXPECT_EQ(refused.error, Code::kInvalidConfig);
     EXPECT_THAT(refused.message.value_or(""), HasSubstr(name));
   }
@@ -238,7 +238,7 @@ TEST_F(KafkaConsumers, TheirStreamIsOutOfReach) {
   request.topics[0].name = name;
   EXPECT_EQ(first_of(client->call(request)).error, Code::kInvalidTopic);
   EXPECT_EQ(client->call(DeleteTopics{.topics = {name}}).topics.at(0).error, Code::kInvalidTopic);
-  EXPECT_EQ(client->call(Metadata()).topics.size(), 1U);
+  EXPECT_TRUE(client->call(Metadata()).topics.at(0).internal);
 }
 
 TEST_F(KafkaConsumers, TheyBeginAgainIfAnAdministratorDeletesTheirStream) {

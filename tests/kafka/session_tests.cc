@@ -188,8 +188,22 @@ TEST_F(KafkaSessions, OffsetsAreForgottenAfterSevenIdleDays) {
   ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
   pass_hours(7 * 24 - 1);
   EXPECT_EQ(committed(), 5);
-  pass_hours(24);
+  pass_hours(3);
   EXPECT_EQ(committed(), -1);
+}
+
+TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
+  const IncrementalAlterConfigs two_days{
+      .resources = {{.type = kTopicResource,
+                     .name = kTopic,
+                     .changes = {{.name = "retention.ms", .value = "172800000"}}}}};
+  ASSERT_EQ(client->call(two_days).resources.at(0).error, Code::kNone);
+  ASSERT_EQ(produce(1), Code::kNone);
+  node->world.advance(120 * net::kSecond);
+  pass_hours(47);
+  EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kEarliest))).offset, 0);
+  pass_hours(2);
+  EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kEarliest))).offset, 1);
 }
 
 TEST_F(KafkaSessions, AWallClockThatJumpsForgetsNoOffsets) {
@@ -406,6 +420,7 @@ class KafkaRights : public KafkaSessions {
         resource);
     ask(CreatePartitions{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}}, topic);
     ask(OffsetDelete{.group = kGroup, .topics = in_topic<std::int32_t>({0})}, whole);
+    ask(DescribeLogDirs(), [](const auto& reply) { return reply.directories.at(0).error; });
     ask(DeleteGroups{.groups = {kGroup}}, group);
     ask(DeleteTopics{.topics = {kTopic}}, topic);
     return errors;
@@ -441,7 +456,7 @@ TEST_F(KafkaRights, EveryRequestRefusesAStranger) {
 TEST_F(KafkaRights, RightsOnOtherNamesShowNothing) {
   const auto eve =
       log_in("eve", {{"read", "web*"}, {"write", "web*"}, {"manage", "web*"}, {"group", "web*"}});
-  EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId");
+  EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs");
   EXPECT_TRUE(eve->call(ListGroups()).groups.empty());
   EXPECT_TRUE(eve->call(Metadata()).topics.empty());
   EXPECT_EQ(eve->call(Metadata{.topics = std::vector<std::string>{"missing"}}).topics.at(0).error,
@@ -452,15 +467,16 @@ TEST_F(KafkaRights, RightsOnOtherNamesShowNothing) {
 
 TEST_F(KafkaRights, EachRightAllowsItsRequests) {
   EXPECT_EQ(allowed(*log_in("w", {{"write", "app*"}})),
-            "Produce Metadata ListGroups InitProducerId DescribeConfigs");
+            "Produce Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
   EXPECT_EQ(allowed(*log_in("r", {{"read", "app*"}})),
-            "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs");
+            "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
   EXPECT_EQ(allowed(*log_in("g", {{"group", kGroup}})),
             "FindCoordinator JoinGroup Heartbeat LeaveGroup SyncGroup DescribeGroups ListGroups "
-            "InitProducerId DeleteGroups OffsetDelete");
-  EXPECT_EQ(allowed(*log_in("m", {{"manage", "app*"}})),
-            "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
-            "DescribeConfigs AlterConfigs CreatePartitions IncrementalAlterConfigs");
+            "InitProducerId DescribeLogDirs DeleteGroups OffsetDelete");
+  EXPECT_EQ(
+      allowed(*log_in("m", {{"manage", "app*"}})),
+      "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
+      "DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions IncrementalAlterConfigs");
 }
 
 TEST_F(KafkaRights, OffsetDeleteNeedsTheRightToReadTheTopic) {

@@ -28,15 +28,17 @@ struct Kind {
 };
 
 // All requests. A test compares the list with apis().
-using Kinds = std::tuple<
-    Kind<Produce, 0, 7>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>, Kind<Metadata, 3, 8>,
-    Kind<OffsetCommit, 8, 7>, Kind<OffsetFetch, 9, 5>, Kind<FindCoordinator, 10, 2>,
-    Kind<JoinGroup, 11, 5>, Kind<Heartbeat, 12, 3>, Kind<LeaveGroup, 13, 3>, Kind<SyncGroup, 14, 3>,
-    Kind<DescribeGroups, 15, 4>, Kind<ListGroups, 16, 5>, Kind<SaslHandshake, 17, 1>,
-    Kind<ApiVersions, 18, 3>, Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>,
-    Kind<DeleteRecords, 21, 1>, Kind<InitProducerId, 22, 1>, Kind<DescribeConfigs, 32, 3>,
-    Kind<AlterConfigs, 33, 1>, Kind<SaslAuthenticate, 36, 1>, Kind<CreatePartitions, 37, 1>,
-    Kind<DeleteGroups, 42, 1>, Kind<IncrementalAlterConfigs, 44, 0>, Kind<OffsetDelete, 47, 0>>;
+using Kinds =
+    std::tuple<Kind<Produce, 0, 7>, Kind<Fetch, 1, 11>, Kind<ListOffsets, 2, 5>,
+               Kind<Metadata, 3, 8>, Kind<OffsetCommit, 8, 7>, Kind<OffsetFetch, 9, 5>,
+               Kind<FindCoordinator, 10, 2>, Kind<JoinGroup, 11, 5>, Kind<Heartbeat, 12, 3>,
+               Kind<LeaveGroup, 13, 3>, Kind<SyncGroup, 14, 3>, Kind<DescribeGroups, 15, 4>,
+               Kind<ListGroups, 16, 5>, Kind<SaslHandshake, 17, 1>, Kind<ApiVersions, 18, 3>,
+               Kind<CreateTopics, 19, 4>, Kind<DeleteTopics, 20, 3>, Kind<DeleteRecords, 21, 1>,
+               Kind<InitProducerId, 22, 1>, Kind<DescribeConfigs, 32, 3>, Kind<AlterConfigs, 33, 1>,
+               Kind<DescribeLogDirs, 35, 1>, Kind<SaslAuthenticate, 36, 1>,
+               Kind<CreatePartitions, 37, 1>, Kind<DeleteGroups, 42, 1>,
+               Kind<IncrementalAlterConfigs, 44, 0>, Kind<OffsetDelete, 47, 0>>;
 
 template <class Visit>
 void each_kind(Visit visit) {

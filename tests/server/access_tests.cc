@@ -214,7 +214,7 @@ class Access : public testing::NodeTest {
     const auto table = node->host().router().table();
     for (const std::string& name : streams) {
       if (table->find(name) != nullptr) continue;
-      if (!name.starts_with("__")) {
+      if (name != "__consumer_offsets") {
         node->call_as({.has_token = true}, testing::create_request(name));
       } else {
         change(encode_create_stream({.name = name, .shards = 1}));
@@ -282,7 +282,7 @@ class Access : public testing::NodeTest {
   }
 
   bool disk_full = false;
-  const std::vector<std::string> streams = {"app", "foreign", "__internal"};
+  const std::vector<std::string> streams = {"app", "foreign", "__consumer_offsets"};
 };
 
 TEST_F(Access, EveryRequestOfEveryCallerOnEveryStreamAlsoAfterARestart) {
@@ -315,6 +315,9 @@ TEST_F(Access, SettingsOfANewStreamNeedMoreThanItsName) {
   const auto refused = node->call_as(logged_in("writer", "key of writer"), request);
   EXPECT_THAT(refused->response.failure().message(),
               HasSubstr("logctl users set writer --manage 'app'"));
+  request.mutable_create_stream()->clear_retention_ms();
+  request.mutable_create_stream()->add_config()->set_name("cleanup.policy");
+  EXPECT_TRUE(is_refused(node->call_as(logged_in("writer", "key of writer"), request)));
 }
 
 TEST_F(Access, ListsLeaveOutForeignStreams) {
@@ -336,8 +339,7 @@ TEST_F(Access, ListsLeaveOutForeignStreams) {
     return names;
   };
   for (const bool resolve : {false, true}) {
-    EXPECT_THAT(listed(logged_in("ada", "key of ada"), resolve),
-                ElementsAre("__internal", "app", "foreign"));
+    EXPECT_THAT(listed(logged_in("ada", "key of ada"), resolve), ElementsAre("app", "foreign"));
     EXPECT_THAT(listed(logged_in("reader", "key of reader"), resolve), ElementsAre("app"));
     EXPECT_THAT(listed(logged_in("stranger", "key of stranger"), resolve), ElementsAre());
   }

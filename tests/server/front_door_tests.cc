@@ -104,8 +104,8 @@ TEST_F(FrontDoor, AShardCountOutOfBoundsIsRefused) {
 
 TEST_F(FrontDoor, AnInternalNameIsRefused) {
   start();
-  EXPECT_THAT(refusal(create_request("__audit")), HasSubstr("reserved"));
-  EXPECT_EQ(node->host().router().table()->find("__audit"), nullptr);
+  EXPECT_THAT(refusal(create_request("__consumer_offsets")), HasSubstr("reserved"));
+  EXPECT_EQ(node->host().router().table()->find("__consumer_offsets"), nullptr);
 }
 
 // Quoted in an answer, or written to the catalogue's log, it could be 256 KiB of anything.

@@ -26,6 +26,7 @@
 #include "raft/entry.h"
 #include "raft/membership.h"
 #include "server/meta/placement.h"
+#include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"
@@ -350,11 +351,11 @@ TEST_F(MetaStateTest, DamagedPairsAreRefusedOrHarmless) {
   EXPECT_GT(refusals, kRounds / 10);
 }
 
-// Every command line would take a dash for a flag, and '__' marks internal streams. What a log
+// Every command line would take a dash for a flag, and one stream is internal. What a log
 // holds from before these rules stays: an entry means the same on every replica and at every
 // version.
-TEST(StreamName, OfANewStreamHasNoDashAndNoTwoUnderscoresInFront) {
-  for (const std::string_view name : {"-", "-x", "--yes", "__", "__x", "___"}) {
+TEST(StreamName, OfANewStreamHasNoDashInFrontAndIsNotTheInternalOne) {
+  for (const std::string_view name : {"-", "-x", "--yes", "__consumer_offsets"}) {
     EXPECT_TRUE(check_stream_name(name)) << name;
     const auto checked = check_new_stream_name(name);
     ASSERT_FALSE(checked) << name;
@@ -363,13 +364,23 @@ TEST(StreamName, OfANewStreamHasNoDashAndNoTwoUnderscoresInFront) {
   EXPECT_FALSE(check_new_stream_name("a b"));
 }
 
+TEST_F(MetaStateTest, OnlyCommandsWithTopicSettingsNeedTheirVersion) {
+  const ConfigChanges config = {{"segment.ms", "5"}};
+  EXPECT_EQ(command_version_of(encode_create_stream({.name = "a", .shards = 1})), 0U);
+  EXPECT_EQ(command_version_of(encode_create_stream({.name = "a", .shards = 1, .config = config})),
+            net::kConfigCommandVersion);
+  EXPECT_EQ(command_version_of(encode_change_stream(
+                {.name = "a", .retention_ms = {}, .retention_bytes = {}, .config = config})),
+            net::kConfigCommandVersion);
+}
+
 TEST(StreamName, IsWhatKafkaTakesForATopic) {
   EXPECT_TRUE(check_stream_name("a"));
   EXPECT_TRUE(check_stream_name("Web.front-end_2"));
   EXPECT_TRUE(check_stream_name("..."));
   EXPECT_TRUE(check_stream_name(std::string(249, 'x')));
   EXPECT_TRUE(check_new_stream_name("a-"));
-  EXPECT_TRUE(check_new_stream_name("_a__b"));
+  EXPECT_TRUE(check_new_stream_name("__debezium-heartbeat.shop"));
   for (const std::string& name :
        {std::string(), std::string("."), std::string(".."), std::string(250, 'x'),
         std::string("../etc"), std::string("a\0b", 3), std::string("\xc3\xa9"), std::string("a b"),

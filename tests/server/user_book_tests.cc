@@ -136,8 +136,7 @@ TEST_F(UserBookTest, RulesThatMeanNothingAreRefused) {
   EXPECT_THAT(refusal(Right::kRead, ""), HasSubstr("must not be empty"));
   EXPECT_THAT(refusal(Right::kWrite, "a*b"), HasSubstr("last character"));
   EXPECT_THAT(refusal(Right::kWrite, "a**"), HasSubstr("last character"));
-  EXPECT_THAT(refusal(Right::kManage, "__internal"), HasSubstr("internal"));
-  EXPECT_THAT(refusal(Right::kManage, "__*"), HasSubstr("internal"));
+  EXPECT_THAT(refusal(Right::kManage, "__consumer_offsets"), HasSubstr("internal"));
   EXPECT_THAT(refusal(Right::kRead, "a b"), HasSubstr("0x20"));
   EXPECT_THAT(refusal(Right::kGroup, std::string(300, 'g')), HasSubstr("consumer group name"));
   EXPECT_THAT(refusal(Right::kAdmin, "app"), HasSubstr("takes no name"));

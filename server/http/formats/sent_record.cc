@@ -71,8 +71,8 @@ std::optional<std::string> stream_name_from(std::string_view text) {
     const bool continues = (static_cast<unsigned char>(c) & 0xC0U) == 0x80U;
     if (continues) continue;
     name += c == '.' || check_stream_name(std::string_view(&c, 1)) ? c : '-';
-    // A name must not begin with these.
-    if (name == "-" || name == "__") name.pop_back();
+    // A name must not begin with this.
+    if (name == "-") name.pop_back();
     if (name.size() == kStreamNameBytesMax) break;
   }
   if (!check_new_stream_name(name)) return std::nullopt;

@@ -60,6 +60,7 @@ enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wi
   kTopicAuthorizationFailed = 29,
   kGroupAuthorizationFailed = 30,
   kClusterAuthorizationFailed = 31,
+  kInvalidTimestamp = 32,
   kUnsupportedSaslMechanism = 33,
   kIllegalSaslState = 34,
   kUnsupportedVersion = 35,

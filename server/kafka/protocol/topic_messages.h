@@ -212,6 +212,8 @@ struct AlterConfigs {
 struct IncrementalAlterConfigs {
   static constexpr std::int8_t kSet = 0;
   static constexpr std::int8_t kDelete = 1;
+  static constexpr std::int8_t kAppend = 2;
+  static constexpr std::int8_t kSubtract = 3;
 
   struct Change {
     std::string name;
@@ -230,6 +232,32 @@ struct IncrementalAlterConfigs {
   void fields(auto& f) { f(resources), f(only_check); }
 
   using Response = Altered;
+};
+
+struct DescribeLogDirs {
+  // Null: all.
+  std::optional<std::vector<TopicOf<std::int32_t>>> topics;
+  void fields(auto& f) { f(topics); }
+
+  struct Response {
+    struct Partition {
+      std::int32_t partition = 0;
+      std::int64_t bytes = 0;
+      // These two describe a replica that is moving between the directories of a broker.
+      std::int64_t offset_lag = 0;
+      bool is_future = false;
+      void fields(auto& f) { f(partition), f(bytes), f(offset_lag), f(is_future); }
+    };
+    struct Directory {
+      Code error = Code::kNone;
+      std::string path;
+      std::vector<TopicOf<Partition>> topics{};
+      void fields(auto& f) { f(error), f(path), f(topics); }
+    };
+    std::int32_t throttle_ms = 0;
+    std::vector<Directory> directories;
+    void fields(auto& f) { f(throttle_ms), f(directories); }
+  };
 };
 
 }  // namespace lignum::server::kafka

@@ -168,7 +168,7 @@ def messages(rig):
     cluster = Cluster(rig, 1)
     write(cluster, "franz-go", "t", [("k", "none")])
     cases = {"transactions": {"verb": "produce", "transaction": "x"},
-             "compaction": {"verb": "compact", "topic": "compacted"},
+             "compaction, which must cause no error": {"verb": "compact", "topic": "compacted"},
              "group.protocol=consumer": {"verb": "consume", "group": "g", "protocol": "consumer"},
              "2 MiB": {"verb": "produce", "value": "x" * (2 << 20)},
              "2 MiB, the client's limit raised":

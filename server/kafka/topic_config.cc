@@ -1,0 +1,195 @@
+#include "server/kafka/topic_config.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/group/meta_group.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/topic_messages.h"
+#include "server/meta/stream_config.h"
+#include "storage/format/record_batch_reader.h"
+
+namespace lignum::server::kafka {
+
+namespace {
+
+using ConfigEntry = DescribeConfigs::Response::Entry;
+
+// The value of a list after an APPEND or a SUBTRACT (KIP-339).
+Checked<std::string> edited_list(const IncrementalAlterConfigs::Change& change,
+                                 const net::StreamRoute& stream) {
+  const bool appends = change.operation == IncrementalAlterConfigs::kAppend;
+  if (!appends && change.operation != IncrementalAlterConfigs::kSubtract) {
+    return trouble(Code::kInvalidRequest, fmt::format("unknown operation {} on a topic setting",
+                                                      static_cast<int>(change.operation)));
+  }
+  const auto def = find_config_def(change.name);
+  if (!def) return trouble(Code::kInvalidConfig, def.error().message());
+  if ((*def)->type != ConfigType::kList || !change.value) {
+    return trouble(Code::kInvalidConfig,
+                   fmt::format("cannot append to or subtract from {}: that needs a list setting "
+                               "and a value",
+                               change.name));
+  }
+  const auto stored = stream.config.find(change.name);
+  std::vector<std::string_view> items = split_config_list(
+      stored == stream.config.end() ? (*def)->default_value.value_or("") : stored->second);
+  for (const std::string_view item : split_config_list(*change.value)) {
+    if (appends) {
+      items.push_back(item);
+    } else {
+      std::erase(items, item);
+    }
+  }
+  return fmt::to_string(fmt::join(items, ","));
+}
+
+// The value of a setting that no Kafka client has set. Empty if it is not reported.
+std::optional<ConfigEntry> unset_entry(const ConfigDef& def, const net::StreamRoute& stream,
+                                       const MetaDefaults& defaults) {
+  if (!def.default_value) return std::nullopt;
+  ConfigEntry entry{
+      .name = std::string(def.name), .value = std::string(*def.default_value), .is_default = true};
+  if (is_compacted(stream)) return entry;
+  // logctl may have set the retention, or the node's default may have changed since.
+  if (def.name == kRetentionMs) {
+    entry.value = std::to_string(stream.retention_ms);
+    entry.is_default = stream.retention_ms == defaults.retention_ms;
+  } else if (def.name == kRetentionBytes) {
+    const std::int64_t bytes = stream.retention_bytes;
+    const auto shards = static_cast<std::int64_t>(stream.shards.size());
+    // Rounded up: a tool that writes the value back must not shrink the limit, least of all to 0.
+    entry.value = std::to_string(bytes <= 0 ? bytes : (bytes - 1) / shards + 1);
+    entry.is_default = bytes == defaults.retention_bytes;
+  }
+  return entry;
+}
+
+struct TimestampLimit {
+  std::string_view name;
+  std::int64_t ms = INT64_MAX;
+};
+
+TimestampLimit timestamp_limit(const net::StreamRoute& stream, std::string_view name) {
+  for (const std::string_view each : {name, kTimestampDifferenceMaxMs}) {
+    const std::int64_t ms = config_number(stream, each).value_or(INT64_MAX);
+    if (ms != INT64_MAX) return {.name = each, .ms = ms};
+  }
+  return {.name = name};
+}
+
+Checked<void> check_timestamps(const net::StreamRoute& stream, Bytes batch, TimeMs now) {
+  const TimestampLimit before = timestamp_limit(stream, kTimestampBeforeMaxMs);
+  const TimestampLimit after = timestamp_limit(stream, kTimestampAfterMaxMs);
+  if (before.ms == INT64_MAX && after.ms == INT64_MAX) return {};
+  auto reader = BatchReader::open(batch);
+  if (!reader) return {};
+  for (auto record = reader->next(); record && *record != nullptr; record = reader->next()) {
+    const TimeMs timestamp = (*record)->timestamp;
+    // A record without a timestamp gets the time of its arrival.
+    if (timestamp == -1) continue;
+    const bool too_old = timestamp < now - before.ms;
+    if (!too_old && (timestamp <= now || timestamp - now <= after.ms)) continue;
+    const TimestampLimit& limit = too_old ? before : after;
+    return trouble(Code::kInvalidTimestamp,
+                   fmt::format("a timestamp is too far in the {} ({} = {})",
+                               too_old ? "past" : "future", limit.name, limit.ms));
+  }
+  return {};
+}
+
+}  // namespace
+
+Checked<ConfigChanges> changes_in(const std::vector<Setting>& settings) {
+  ConfigChanges changes;
+  for (const Setting& setting : settings) {
+    const auto def = find_config_def(setting.name);
+    if (!def) return trouble(Code::kInvalidConfig, def.error().message());
+    if (!changes.emplace(setting.name, setting.value).second) {
+      return trouble(Code::kInvalidRequest, fmt::format("{} is given twice", setting.name));
+    }
+  }
+  return changes;
+}
+
+Checked<ConfigChanges> changes_in(const AlterConfigs::Resource& resource,
+                                  const net::StreamRoute& stream) {
+  TRY_ASSIGN(changes, changes_in(resource.settings));
+  for (const ConfigDef& def : config_defs()) {
+    // A compacted topic stays compacted, so a request need not repeat that.
+    if (def.name != kCleanupPolicy || !is_compacted(stream))
+      changes.emplace(def.name, std::nullopt);
+  }
+  return changes;
+}
+
+Checked<ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& resource,
+                                  const net::StreamRoute& stream) {
+  std::vector<Setting> settings;
+  for (const IncrementalAlterConfigs::Change& change : resource.changes) {
+    settings.push_back({.name = change.name, .value = std::nullopt});
+    if (change.operation == IncrementalAlterConfigs::kSet) {
+      settings.back().value = change.value;
+    } else if (change.operation != IncrementalAlterConfigs::kDelete) {
+      TRY_ASSIGN(list, edited_list(change, stream));
+      settings.back().value = std::move(list);
+    }
+  }
+  return changes_in(settings);
+}
+
+Checked<StreamUpdate> checked_update(const net::StreamRoute& stream, ConfigChanges changes,
+                                     const MetaDefaults& defaults) {
+  StreamUpdate update{.config = std::move(changes)};
+  const auto resets = [&update](std::string_view name) {
+    const auto found = update.config.find(name);
+    return found != update.config.end() && !found->second;
+  };
+  if (resets(kRetentionMs)) update.retention_ms = defaults.retention_ms;
+  if (resets(kRetentionBytes)) update.retention_bytes = defaults.retention_bytes;
+  const auto updated = update_stream(stream, update);
+  if (!updated) return trouble(Code::kInvalidConfig, updated.error().message());
+  return update;
+}
+
+std::vector<ConfigEntry> describe_config(const net::StreamRoute& stream,
+                                         const MetaDefaults& defaults) {
+  using Response = DescribeConfigs::Response;
+  std::vector<ConfigEntry> entries;
+  for (const ConfigDef& def : config_defs()) {
+    const auto stored = stream.config.find(def.name);
+    auto entry = stored == stream.config.end()
+                     ? unset_entry(def, stream, defaults)
+                     : ConfigEntry{.name = stored->first, .value = stored->second};
+    if (!entry) continue;
+    entry->source = entry->is_default ? Response::kDefault : Response::kOfTopic;
+    entry->type = static_cast<std::int8_t>(def.type);
+    entries.push_back(*std::move(entry));
+  }
+  return entries;
+}
+
+Checked<void> check_topic_limits(const net::StreamRoute& stream, Bytes batch, TimeMs now) {
+  if (stream.config.empty()) return {};
+  const auto bytes_max = config_number(stream, kMaxMessageBytes);
+  if (bytes_max && std::cmp_greater(batch.size(), *bytes_max)) {
+    return trouble(Code::kMessageTooLarge,
+                   fmt::format("it is too large ({} = {})", kMaxMessageBytes, *bytes_max));
+  }
+  return check_timestamps(stream, batch, now);
+}
+
+}  // namespace lignum::server::kafka

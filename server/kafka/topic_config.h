@@ -1,0 +1,43 @@
+#pragma once
+
+// Topic settings in the Kafka front end: the conversion of requests into changes of a stream, and
+// the limits that a topic places on produced batches. server/meta/stream_config.h defines the
+// settings. Everything here is pure.
+
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/group/meta_group.h"
+#include "server/kafka/exchange.h"
+#include "server/kafka/protocol/topic_messages.h"
+#include "server/meta/stream_config.h"
+
+namespace lignum::server::kafka {
+
+// The settings that a request changes in `stream`. kInvalidRequest if it names one twice,
+// kInvalidConfig if it appends to or subtracts from one that is not a list.
+[[nodiscard]] Checked<ConfigChanges> changes_in(const std::vector<Setting>& settings);
+[[nodiscard]] Checked<ConfigChanges> changes_in(const AlterConfigs::Resource& resource,
+                                                const net::StreamRoute& stream);
+[[nodiscard]] Checked<ConfigChanges> changes_in(const IncrementalAlterConfigs::Resource& resource,
+                                                const net::StreamRoute& stream);
+
+// The update that makes `changes` to `stream`. A retention that is reset gets the node's default.
+// kInvalidConfig if group 0 would reject it.
+[[nodiscard]] Checked<StreamUpdate> checked_update(const net::StreamRoute& stream,
+                                                   ConfigChanges changes,
+                                                   const MetaDefaults& defaults);
+
+// The current value and the source of each setting of `stream`, sorted by name.
+[[nodiscard]] std::vector<DescribeConfigs::Response::Entry> describe_config(
+    const net::StreamRoute& stream, const MetaDefaults& defaults);
+
+// Checks a produced batch against the limits that were set on its topic: kMessageTooLarge or
+// kInvalidTimestamp. `now` is the node's wall clock. Decompresses the batch only if timestamps are
+// limited. A malformed batch passes; the append rejects it.
+[[nodiscard]] Checked<void> check_topic_limits(const net::StreamRoute& stream, Bytes batch,
+                                               TimeMs now);
+
+}  // namespace lignum::server::kafka

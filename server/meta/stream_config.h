@@ -1,0 +1,114 @@
+#pragma once
+
+// The topic configuration of a stream: Kafka's topic-level settings, their validation, and their
+// effect on the stream's retention (docs/design/0024-topic-configuration.md).
+//
+// A stream stores only the settings that were set explicitly (net::StreamRoute::config). Everything
+// here is pure. The state machine of group 0 calls update_stream(), so accepting a new setting or
+// value needs a new net::kCommandVersion.
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+
+namespace lignum::server {
+
+// The settings that have an effect. All others are only stored and returned.
+inline constexpr std::string_view kCleanupPolicy = "cleanup.policy";
+inline constexpr std::string_view kRetentionMs = "retention.ms";
+// Per partition, whereas net::StreamRoute::retention_bytes is for the whole stream.
+inline constexpr std::string_view kRetentionBytes = "retention.bytes";
+inline constexpr std::string_view kMaxMessageBytes = "max.message.bytes";
+inline constexpr std::string_view kTimestampAfterMaxMs = "message.timestamp.after.max.ms";
+inline constexpr std::string_view kTimestampBeforeMaxMs = "message.timestamp.before.max.ms";
+// Before KIP-937, one limit for both directions.
+inline constexpr std::string_view kTimestampDifferenceMaxMs = "message.timestamp.difference.max.ms";
+
+// With the numbers of Kafka's DescribeConfigs response.
+enum class ConfigType : std::uint8_t {
+  kBoolean = 1,
+  kString = 2,
+  kInt = 3,
+  kLong = 5,
+  kDouble = 6,
+  kList = 7,
+};
+
+// The definition of one setting.
+struct ConfigDef {
+  std::string_view name;
+  ConfigType type = ConfigType::kLong;
+  // Empty optional: Kafka 4 has dropped the setting, so it is reported only where it was set.
+  std::optional<std::string_view> default_value{};
+  // Inclusive bounds of a number.
+  std::int64_t min = 0;
+  std::int64_t max = INT64_MAX;
+  // The allowed values or list items, separated by commas. Empty: any.
+  std::string_view choices{};
+  // Why Lignum accepts fewer values than Kafka. Empty if it accepts the same.
+  std::string_view restriction{};
+};
+
+// All settings, sorted by name.
+[[nodiscard]] std::span<const ConfigDef> config_defs();
+// kInvalidArgument if there is no such setting. The result is never null.
+[[nodiscard]] Result<const ConfigDef*> find_config_def(std::string_view name);
+
+// Splits a value of type kList at commas, and trims the items. They point into `list`.
+[[nodiscard]] std::vector<std::string_view> split_config_list(std::string_view list);
+
+// New values by name. An empty optional resets the setting to its default.
+using ConfigChanges = std::map<std::string, std::optional<std::string>, std::less<>>;
+
+// Converts from and to a repeated protobuf field of messages with a name and an optional value.
+template <class Entries>
+[[nodiscard]] ConfigChanges decode_config(const Entries& entries) {
+  ConfigChanges changes;
+  for (const auto& entry : entries) {
+    changes[entry.name()] = entry.has_value() ? std::optional(entry.value()) : std::nullopt;
+  }
+  return changes;
+}
+template <class Config, class Entries>
+void encode_config(const Config& config, Entries& entries) {
+  for (const auto& [name, given] : config) {
+    auto& entry = *entries.Add();
+    entry.set_name(name);
+    if (const std::optional<std::string> value = given) entry.set_value(*value);
+  }
+}
+
+// A change of a stream's settings. What is absent stays unchanged.
+struct StreamUpdate {
+  // As in net::StreamRoute. Each replaces the corresponding topic setting, unless `config` sets it.
+  std::optional<std::int64_t> retention_ms{};
+  std::optional<std::int64_t> retention_bytes{};
+  ConfigChanges config{};
+};
+
+// Returns `stream` after the update, with the values in Kafka's canonical form. A compacted stream
+// never has a retention, whatever its topic settings say.
+//
+// kInvalidArgument, naming the setting, if a name or value is invalid, if a compacted stream would
+// stop being compacted or is given only a retention, or if a stream with a moved shard would become
+// compacted.
+[[nodiscard]] Result<net::StreamRoute> update_stream(net::StreamRoute stream,
+                                                     const StreamUpdate& update);
+
+// True if the cleanup policy is "compact" alone. No record of such a stream is ever deleted.
+[[nodiscard]] bool is_compacted(const net::StreamRoute& stream);
+// True if the cleanup policy includes "compact", so that every record must have a key.
+[[nodiscard]] bool requires_keys(const net::StreamRoute& stream);
+// The value of an integer setting. Empty unless it was set explicitly.
+[[nodiscard]] std::optional<std::int64_t> config_number(const net::StreamRoute& stream,
+                                                        std::string_view name);
+
+}  // namespace lignum::server
