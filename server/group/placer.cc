@@ -96,8 +96,14 @@ std::vector<NodeId> Placer::lost_nodes(const Now& now) {
 }
 
 std::vector<GroupReplicas> Placer::next(const Now& now) {
-  return place_replicas(nodes(lost_nodes(now)), places(),
-                        {.disks = disks_ && disks_->relieves, .counts = disks_ || !expects_disks_});
+  const std::vector<PlacementNode> all = nodes(lost_nodes(now));
+  // A node that has not answered would look empty, and get back the replicas that it gave away.
+  const auto is_measured = [this](const PlacementNode& node) {
+    return node.leaving || (disks_ && (disks_->complete || disks_->nodes.contains(node.node)));
+  };
+  const bool measured = std::ranges::all_of(all, is_measured);
+  return place_replicas(
+      all, places(), {.disks = disks_ && disks_->relieves, .counts = measured || !expects_disks_});
 }
 
 std::vector<GroupReplicas> Placer::places_of_new(std::size_t count) const {

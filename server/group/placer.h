@@ -30,6 +30,8 @@ struct DiskUse {
   std::map<GroupId, std::uint64_t> group_bytes;
   // Full disks give replicas away.
   bool relieves = true;
+  // Every node has answered.
+  bool complete = true;
 };
 
 // Decides on which nodes the replicas of all groups should be, for the leader of group 0.

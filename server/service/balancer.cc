@@ -52,7 +52,8 @@ double fill_of(const wire::NodeLoad& node) {
 }
 
 DiskUse disks_of(const ClusterLoad& load, bool relieves) {
-  DiskUse disks{.nodes = {}, .group_bytes = {}, .relieves = relieves};
+  DiskUse disks{
+      .nodes = {}, .group_bytes = {}, .relieves = relieves, .complete = load.missing.empty()};
   for (const wire::NodeLoad& node : load.nodes) {
     std::uint64_t other = node.disk_used_bytes();
     for (const wire::ReplicaLoad& replica : node.replicas()) {

@@ -23,6 +23,9 @@ lignum_test(server_cluster_tests
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer LABELS server proof)
 lignum_test(server_move_tests
   SOURCES move_tests.cc LIBRARIES lignum_service lignum_client lignum_sim lignum_peer LABELS server)
+lignum_test(server_balancer_tests
+  SOURCES balancer_tests.cc
+  LIBRARIES lignum_service lignum_client lignum_sim lignum_peer LABELS server)
 lignum_test(server_snapshot_tests
   SOURCES snapshot_tests.cc LIBRARIES lignum_service lignum_sim lignum_peer LABELS server proof)
 lignum_test(server_repair_tests

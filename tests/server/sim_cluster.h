@@ -173,6 +173,8 @@ class SimCluster {
     if (group == kMetaGroup) {
       router.on_meta([&status](MetaGroup& meta) { status = meta.status(); });
     } else {
+      // A node without a replica of the group has the default status.
+      if (router.seat(group) == nullptr) return status;
       CHECK(router.on_group(group, [&status](DataGroup& data) { status = data.status(); }));
     }
     nodes_[i]->world.run();
