@@ -78,11 +78,19 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
     options.retention = std::chrono::milliseconds(-1);
     if (text == "forever") return {};
     TRY_ASSIGN(duration, parse_duration(text));
-    options.retention = std::chrono::duration_cast<std::chrono::milliseconds>(duration);
+    if (duration.count() == 0) {
+      return fail(Errc::kInvalidArgument,
+                  "a retention of 0 would keep nothing; write forever for no limit");
+    }
+    options.retention = std::chrono::ceil<std::chrono::milliseconds>(duration);
   } else if (name == "retention_bytes") {
     options.retention_bytes = -1;
     if (text == "unlimited") return {};
     TRY_ASSIGN(bytes, parse_size_limit(text));
+    if (bytes == 0) {
+      return fail(Errc::kInvalidArgument,
+                  "a retention of 0 bytes would keep nothing; write unlimited for no limit");
+    }
     options.retention_bytes = static_cast<std::int64_t>(bytes);
   } else {
     return fail(Errc::kInvalidArgument,

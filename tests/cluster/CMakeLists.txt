@@ -99,6 +99,14 @@ if(TARGET logd AND TARGET logctl)
     set_tests_properties(backup_s3 PROPERTIES LABELS "cluster;e2e" TIMEOUT 400 SKIP_RETURN_CODE 77)
   endif()
 
+  if(PYTHON3)
+    foreach(test lists topic_config units)
+      add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
+        ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+      set_tests_properties(${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 180)
+    endforeach()
+  endif()
+
   add_test(NAME demo COMMAND ${PROJECT_SOURCE_DIR}/tests/cluster/demo.sh
     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --fast WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(demo PROPERTIES LABELS "cluster;e2e" TIMEOUT 180)
