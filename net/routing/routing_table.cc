@@ -128,6 +128,28 @@ std::vector<const StreamRoute*> RoutingTable::streams() const {
   return all;
 }
 
+bool RoutingTable::has_streams() const {
+  return std::ranges::any_of(by_id_, [](const auto& part) { return part && !part->empty(); });
+}
+
+std::vector<StreamId> RoutingTable::changed_since(const RoutingTable& older) const {
+  std::vector<StreamId> ids;
+  for (std::size_t i = 0; i < kParts; ++i) {
+    if (by_id_[i] == older.by_id_[i]) continue;
+    if (by_id_[i] != nullptr) {
+      for (const auto& [id, route] : *by_id_[i]) {
+        if (older.find(id) != route.get()) ids.push_back(id);
+      }
+    }
+    if (older.by_id_[i] == nullptr) continue;
+    for (const auto& [id, route] : *older.by_id_[i]) {
+      if (find(id) == nullptr) ids.push_back(id);
+    }
+  }
+  std::ranges::sort(ids);
+  return ids;
+}
+
 void RoutingTable::visit_after(std::string_view after,
                                const std::function<bool(const StreamRoute&)>& visit) const {
   // The remaining streams of one part. The loop below merges the parts.

@@ -125,6 +125,11 @@ class RoutingTable {
   [[nodiscard]] const std::vector<GroupId>& groups() const { return groups_; }
   // All streams in ascending order of id. Valid as long as the table.
   [[nodiscard]] std::vector<const StreamRoute*> streams() const;
+  [[nodiscard]] bool has_streams() const;
+  // Returns the streams that were created, changed or deleted since `older`, in ascending order. If
+  // this table was derived from it by changed(), the cost depends on their number; otherwise all
+  // streams count as changed.
+  [[nodiscard]] std::vector<StreamId> changed_since(const RoutingTable& older) const;
   // Calls `visit` for the streams whose names are greater than `after`, in the byte order of the
   // names, until it returns false. The cost depends on the number of visited streams, not on the
   // size of the table. The empty name is less than all others.

@@ -297,7 +297,7 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
   client.name = "backup";
   const Worker::Lines lines =
       worker_->update({.leads = node.router.meta_leader() == NodeId(node.facts.node_id),
-                       .has_streams = table != nullptr && !table->streams().empty(),
+                       .has_streams = table != nullptr && table->has_streams(),
                        .client = std::move(client)});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
 }

@@ -76,6 +76,29 @@ Result<StreamSettings> requested_settings(const CreateStreamRequest& request, st
       .config = std::move(stream.config)};
 }
 
+// The shards of the streams that were created or changed since `before`. Returns nothing if the
+// groups must compare all their shards with the catalogue: a stream was deleted or a shard moves.
+std::optional<GroupShards> changed_shards(const net::RoutingTable& table,
+                                          const net::RoutingTable& before) {
+  GroupShards shards;
+  for (const StreamId id : table.changed_since(before)) {
+    const net::StreamRoute* const stream = table.find(id);
+    const net::StreamRoute* const old = before.find(id);
+    if (stream == nullptr || !stream->moved.empty() || (old != nullptr && !old->moved.empty())) {
+      return std::nullopt;
+    }
+    add_shards(*stream, shards);
+  }
+  return shards;
+}
+
+GroupShards all_shards(const net::RoutingTable& table) {
+  GroupShards shards;
+  for (const GroupId group : table.groups()) shards[group];
+  for (const net::StreamRoute* stream : table.streams()) add_shards(*stream, shards);
+  return shards;
+}
+
 // A group that another node leads is looked after there; whoever begins to lead it looks again.
 bool led_elsewhere(DataGroup& group) {
   const Replica& replica = group.replica();
@@ -152,6 +175,7 @@ void MetaGroup::on_admitting() {
 
 void MetaGroup::begin() {
   begin_at_.reset();
+  reconciled_ = nullptr;
   const auto go_on = [this](const std::expected<Done, Refusal>& outcome) {
     if (!outcome) {
       // Another leader tries by itself; this one again, as long as it leads.
@@ -195,6 +219,8 @@ void MetaGroup::on_applied(const Entry& entry) {
   if (entry.header.kind == EntryKind::kMembership) publish();
   if (entry.header.kind != EntryKind::kCommand) return;
   publish();
+  // A stream that is created and deleted between two rounds is in neither of their tables.
+  if (std::holds_alternative<StreamDeleted>(state_->last_outcome())) reconciled_ = nullptr;
   const auto& done = moves().moves();
   if (replica_.admitting() && !done.empty() && done.back().time == entry.header.append_time) {
     const MoveBook::Move& move = done.back();
@@ -208,7 +234,7 @@ void MetaGroup::on_applied(const Entry& entry) {
     replica_.wake_by(ports_.now().monotonic_us);
   }
   // Alone, whoever asked for the change sees to the shards.
-  if (!replica_.alone()) reconcile_soon();
+  if (!replica_.alone()) reconcile_changes_at(ports_.now().monotonic_us + kReconcileSoonUs);
 }
 
 void MetaGroup::on_restored() {
@@ -219,6 +245,11 @@ void MetaGroup::on_restored() {
 void MetaGroup::reconcile_soon() { reconcile_at(ports_.now().monotonic_us + kReconcileSoonUs); }
 
 void MetaGroup::reconcile_at(std::int64_t monotonic_us) {
+  reconciled_ = nullptr;
+  reconcile_changes_at(monotonic_us);
+}
+
+void MetaGroup::reconcile_changes_at(std::int64_t monotonic_us) {
   next_reconcile_ = dirty_ ? std::min(next_reconcile_, monotonic_us) : monotonic_us;
   dirty_ = true;
   replica_.wake_by(next_reconcile_);
@@ -352,9 +383,10 @@ void MetaGroup::reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done) 
 
 void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> done) {
   const auto table = state_->table();
-  GroupShards shards;
-  for (const GroupId group : table->groups()) shards[group];
-  for (const net::StreamRoute* stream : table->streams()) add_shards(*stream, shards);
+  const auto before = std::exchange(reconciled_, table);
+  auto changed = before != nullptr ? changed_shards(*table, *before) : std::nullopt;
+  const bool all = !changed;
+  GroupShards shards = all ? all_shards(*table) : *std::move(changed);
   // A halted group cannot be helped, and must not keep the node busy.
   std::erase_if(shards, [this](const auto& each) {
     const GroupSeat* const seat = router_.seat(each.first);
@@ -362,21 +394,21 @@ void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> do
   });
   ask_groups(
       shards,
-      [deadline_monotonic_us, table](DataGroup& group, const std::vector<ShardSettings>& wanted,
-                                     Reply<Done> reply) {
+      [deadline_monotonic_us, table, all](
+          DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> reply) {
         if (led_elsewhere(group)) return reply(Done{});
         // One that hands its leadership over refuses too, and is asked again: it may keep it, and
         // then nobody begins to lead.
+        if (!all) return group.open_shards(wanted, deadline_monotonic_us, std::move(reply));
         group.reconcile(wanted, *table, deadline_monotonic_us, std::move(reply));
       },
       [this, epoch = table->epoch(),
        done = std::move(done)](const std::expected<Done, Refusal>& outcome) mutable {
         reconciling_ = false;
-        const bool same = state_->table()->epoch() == epoch;
+        const std::int64_t again = ports_.now().monotonic_us + kReconcileEveryUs;
         // A group that was halted meanwhile is not asked again.
-        if (!same || (!outcome && outcome.error().error.code() != Errc::kHalted)) {
-          reconcile_at(ports_.now().monotonic_us + kReconcileEveryUs);
-        }
+        if (!outcome && outcome.error().error.code() != Errc::kHalted) reconcile_at(again);
+        if (state_->table()->epoch() != epoch) reconcile_changes_at(again);
         done(outcome);
       });
 }

@@ -109,7 +109,8 @@ struct JoinOutcome {
 // reply is sent. A crash or a full disk may prevent the second step, so the data groups are
 // reconciled: each gets the full list of its shards, opens missing ones and drops those of deleted
 // streams. This happens at every start, and every kReconcileEveryUs while something is known to be
-// missing. It is idempotent. Halted groups are left alone.
+// missing. It is idempotent. Halted groups are left alone. If streams were only created or changed
+// since the last round, a round covers only these.
 //
 // With several nodes, each node reconciles the data groups that it leads, so group 0 need not know
 // their leaders. The node uses its own copy of the catalogue, after a read index has confirmed that
@@ -233,7 +234,9 @@ class MetaGroup final : public Group {
   void reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done);
   // The same, after the catalogue on this node was confirmed to be current.
   void reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> done);
+  // Schedules a round over all streams, or over those that have changed since the last round.
   void reconcile_at(std::int64_t monotonic_us);
+  void reconcile_changes_at(std::int64_t monotonic_us);
   // Asks several groups and replies once, with a refusal if there was one.
   using Ask = std::function<void(DataGroup&, const std::vector<ShardSettings>&, Reply<Done>)>;
   void ask_groups(const std::map<GroupId, std::vector<ShardSettings>>& shards, const Ask& ask,
@@ -269,6 +272,8 @@ class MetaGroup final : public Group {
   const std::function<void()> catalogue_changed_;
   // Data groups may differ from the catalogue.
   bool dirty_ = true;
+  // The catalogue of the last round. Null: the next round covers all streams.
+  Router::TablePtr reconciled_;
   bool reconciling_ = false;
   std::int64_t next_reconcile_ = 0;
   // Leader only: when begin() is tried again.

@@ -108,7 +108,7 @@ ClusterLinks::ClusterLinks(const Parts& parts)
   };
   inlets_->mistaken = [this, end = parts.outdated](NodeId expected) {
     const auto table = host_.router().table();
-    const bool empty = table != nullptr && table->nodes().size() <= 1 && table->streams().empty();
+    const bool empty = table != nullptr && table->nodes().size() <= 1 && !table->has_streams();
     if (!empty) return;
     end(Error(
         Errc::kCorrupt,

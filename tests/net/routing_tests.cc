@@ -233,6 +233,26 @@ TEST(RoutingTable, ChangesShareWhatStays) {
   EXPECT_TRUE(first.streams().empty());
 }
 
+TEST(RoutingTable, NamesTheStreamsThatChangedSinceAnOlderTable) {
+  std::map<StreamId, StreamRoute> streams;
+  const auto put = [&streams](std::uint64_t id) {
+    streams[StreamId(id)] = {.id = StreamId(id), .name = std::to_string(id), .shards = {}};
+  };
+  for (std::uint64_t id = 1; id <= 1000; ++id) put(id);
+  const RoutingTable older(Epoch(1), {}, streams);
+  put(1001);
+  streams.erase(StreamId(7));
+  streams.at(StreamId(500)).retention_ms = 5;
+  const std::vector ids = {StreamId(7), StreamId(500), StreamId(1001)};
+  const RoutingTable newer = older.changed(Epoch(2), ids, streams);
+  EXPECT_EQ(newer.changed_since(older), ids);
+  EXPECT_TRUE(newer.changed_since(newer).empty());
+  EXPECT_TRUE(newer.has_streams());
+  EXPECT_FALSE(older.changed(Epoch(2), newer.changed_since(RoutingTable()), {})
+                   .changed(Epoch(3), ids, {})
+                   .has_streams());
+}
+
 TEST(RoutingTable, IsEmptyAtFirst) {
   const RoutingTable table;
   EXPECT_EQ(table.epoch(), Epoch(0));
