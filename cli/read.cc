@@ -164,18 +164,12 @@ class Reader {
   }
 
   Result<std::unique_ptr<Tail>> tail_backwards(TailOptions wanted) {
-    TRY_ASSIGN(known, session_.client.list_streams());
-    std::optional<TimeUs> oldest;
-    for (const StreamDescription& stream : known) {
-      if (std::ranges::find(wanted.streams, stream.name) == wanted.streams.end()) continue;
-      oldest = std::min(oldest.value_or(stream.created), stream.created);
-    }
+    TRY_ASSIGN(oldest, first_creation(session_.client, wanted.streams));
     ReverseTail::Range range;
     if (options_.start.kind == TailStart::Kind::kTime) range.since = options_.start.time;
     if (options_.start.kind == TailStart::Kind::kOffset) range.from = options_.start.offset;
     if (options_.to_offset) range.to = Offset(*options_.to_offset);
-    return std::make_unique<ReverseTail>(session_.client, std::move(wanted), range,
-                                         oldest.value_or(0));
+    return std::make_unique<ReverseTail>(session_.client, std::move(wanted), range, oldest);
   }
 
   // Where the shards end now. A tail that follows never ends, and a busy one never idles: only this

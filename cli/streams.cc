@@ -135,30 +135,16 @@ struct StreamSize {
   std::uint64_t bytes = 0;
 };
 
-// Asks for the sizes of streams. A group that does not answer holds the list up only once.
-class SizeAsker {
- public:
-  explicit SizeAsker(Client& client) : client_(client) {}
-
-  // Empty if a shard cannot be reached, or the user may not know.
-  std::optional<StreamSize> of(const StreamDescription& listed) {
-    const auto is_silent = [this](const auto& shard) { return silent_.contains(shard.group); };
-    if (std::ranges::any_of(listed.shards, is_silent)) return std::nullopt;
-    const auto stream = client_.describe_stream(listed.name);
-    if (!stream) return std::nullopt;
-    StreamSize size;
-    for (const auto& shard : stream->shards) {
-      if (shard.unavailable) silent_.insert(shard.group);
-      size.records += shard.next - shard.start;
-      size.bytes += shard.bytes;
-    }
-    return std::ranges::any_of(stream->shards, is_silent) ? std::nullopt : std::optional(size);
+// Empty if a shard cannot be reached, or the user may not know.
+std::optional<StreamSize> size_of(const StreamDescription& stream) {
+  StreamSize size;
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) return std::nullopt;
+    size.records += shard.next - shard.start;
+    size.bytes += shard.bytes;
   }
-
- private:
-  Client& client_;
-  std::set<GroupId> silent_;
-};
+  return size;
+}
 
 }  // namespace
 
@@ -190,9 +176,9 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   TRY_ASSIGN(streams, session.client.list_streams());
   Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "CREATED"});
-  SizeAsker sizes(session.client);
+  session.client.measure_streams(streams);
   for (const StreamDescription& stream : streams) {
-    const std::optional<StreamSize> size = sizes.of(stream);
+    const std::optional<StreamSize> size = size_of(stream);
     if (options.format == ListFormat::kJson) {
       json::object out = json_stream(stream);
       if (size) out.insert({{"records", size->records}, {"bytes", size->bytes}});

@@ -137,7 +137,9 @@ std::unexpected<Error> damaged(const std::string& path, std::string_view what) {
 }  // namespace
 
 Result<std::optional<std::string>> load_cursor(const std::string& path) {
-  auto text = read_text_file(path);
+  // Enough for the 1,000,000 shards that a tail may have.
+  constexpr std::size_t kCursorBytesMax = std::size_t{64} << 20;
+  auto text = read_text_file(path, kCursorBytesMax);
   if (!text && text.error().code() == Errc::kTooLarge) return damaged(path, text.error().message());
   TRY(text);
   const std::optional<std::string>& found = *text;

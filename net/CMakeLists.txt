@@ -105,6 +105,7 @@ lignum_library(lignum_client
     client/producer_shard.cc
     client/routing_cache.cc
     client/tail_cursor.cc
+    client/tail_groups.cc
     client/tail_merge.cc
     client/tail_reader.cc
     client/tail_shard.cc

@@ -30,6 +30,7 @@ lignum_library(lignum_group
     base/waiters.cc
     consumers/coordinator.cc
     consumers/membership.cc
+    group/change_feed.cc
     group/data_directory.cc
     group/data_group.cc
     group/data_group_shards.cc
@@ -88,6 +89,7 @@ lignum_library(lignum_service
   SOURCES
     service/append.cc
     service/balancer.cc
+    service/bulk.cc
     service/call.cc
     service/cluster.cc
     service/consumers.cc

@@ -116,6 +116,8 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kAppend:
     case Body::kRead:
     case Body::kOffsets:
+    case Body::kBulk:
+    case Body::kWatch:
       return {.action = "read", .name = stream(), .changes = false};
     case Body::kReadGroup:
       return {.action = "back up", .name = number(request.read_group().group()), .changes = false};

@@ -109,13 +109,15 @@ Result<void> SimClient::append_expecting(std::string_view stream, ShardNumber sh
 
 void SimClient::open_tail(const TailOptions& options, std::function<void(SimTail&)> on_news,
                           TailRoute route) {
-  SimTail& tail =
-      tails_.emplace_back(++last_tail_,
-                          net::TailReader::Options{.tail = options,
-                                                   .request_timeout = 5 * net::kSecond,
-                                                   .backoff = {},
-                                                   .seed = options_.seed + world_.queue.steps()},
-                          route);
+  SimTail& tail = tails_.emplace_back(
+      ++last_tail_,
+      net::TailReader::Options{.tail = options,
+                               .request_timeout = 5 * net::kSecond,
+                               .backoff = {},
+                               .seed = options_.seed + world_.queue.steps(),
+                               // Half of the tails read by groups, as those of many shards do.
+                               .narrow_shards_max = world_.queue.steps() % 2 == 0 ? SIZE_MAX : 0},
+      route);
   tail.on_news = std::move(on_news);
   turn_tail(tail);
   turn();

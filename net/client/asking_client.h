@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <future>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,6 +24,7 @@ class AskingClient : public Client {
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;
   Result<std::vector<StreamDescription>> list_streams() override;
   Result<StreamDescription> describe_stream(std::string_view name) override;
+  void measure_streams(std::span<StreamDescription> streams) override;
   Result<StreamDescription> describe_sections(std::string_view name) override;
   Result<Offset> trim(std::string_view stream, ShardNumber shard, Offset before) override;
   Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) override;

@@ -43,6 +43,8 @@ bool changes_something(const wire::Request& request) {
     case wire::Request::kResolve:
     case wire::Request::kRead:
     case wire::Request::kOffsets:
+    case wire::Request::kBulk:
+    case wire::Request::kWatch:
     case wire::Request::kReadGroup:
     case wire::Request::kListStreams:
     case wire::Request::kDescribeStream:
@@ -60,6 +62,8 @@ std::optional<GroupId> group_of(const wire::Request& request) {
   if (request.has_group()) return GroupId(request.group());
   if (request.shards().has_move() || request.shards().has_balance()) return kMetaGroup;
   if (request.has_read_group()) return GroupId(request.read_group().group());
+  if (request.has_bulk()) return GroupId(request.bulk().group());
+  if (request.has_watch()) return GroupId(request.watch().group());
   const bool for_meta =
       request.has_create_stream() || request.has_change_stream() || request.has_delete_stream() ||
       request.has_init_producer() || request.has_join() || request.has_remove_node() ||

@@ -155,7 +155,7 @@ struct StreamDescription {
   struct Shard {
     ShardNumber number;
     GroupId group;
-    // Set only by describe_stream and describe_sections.
+    // Set only by describe_stream and describe_sections; some also by measure_streams.
     Offset start;
     Offset next;
     std::uint64_t bytes = 0;
@@ -299,6 +299,9 @@ class Tail {
   // Returns a position as text. A tail that starts with it resumes after the last record that
   // next() returned. One line without spaces.
   [[nodiscard]] virtual std::string cursor() const = 0;
+  // Like cursor(), but small enough for a URL and cheap to compute, however many shards are read.
+  // Above 256 shards it is a position in append time, with weaker checks (docs/client.md).
+  [[nodiscard]] virtual std::string short_cursor() const { return cursor(); }
   // May be called from any thread. Makes next() return End soon.
   virtual void stop() = 0;
 };
@@ -349,6 +352,9 @@ class Client {
   // meanwhile may be missing; every other one is listed once.
   virtual Result<std::vector<StreamDescription>> list_streams() = 0;
   virtual Result<StreamDescription> describe_stream(std::string_view name) = 0;
+  // Sets start, next, bytes and last_append, or else `unavailable`, in every shard of `streams`,
+  // which come from list_streams(). Takes one request for each 1,024 shards of a group.
+  virtual void measure_streams(std::span<StreamDescription> streams) = 0;
   // What one node has of a stream. Each section of a moved shard is listed like a shard of its own,
   // under its stored number (net/routing/sections.h).
   virtual Result<StreamDescription> describe_sections(std::string_view name) = 0;

@@ -7,6 +7,8 @@
 #include <future>
 #include <map>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,6 +21,7 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
+#include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -30,6 +33,64 @@ namespace {
 // True if a node that has the shard described it.
 bool is_described(const StreamDescription::Shard& shard) {
   return !shard.elsewhere && !shard.unavailable;
+}
+
+// The shards of one bulk request for sizes.
+struct SizeRequest {
+  std::vector<std::pair<StreamDescription*, StreamDescription::Shard*>> shards;
+  std::future<CallResult> result;
+
+  [[nodiscard]] wire::Request encode() const {
+    wire::Request request;
+    wire::BulkRequest& bulk = *request.mutable_bulk();
+    bulk.mutable_offsets()->set_with_bytes(true);
+    for (const auto& [stream, shard] : shards) {
+      bulk.set_group(shard->group.value());
+      wire::BulkShard& asked = *bulk.add_shards();
+      asked.set_stream(stream->id.value());
+      asked.set_shard(shard->number.value());
+    }
+    return request;
+  }
+
+  // Waits for the reply. Returns the streams with shards that the node has declined.
+  [[nodiscard]] std::vector<StreamDescription*> finish() {
+    const CallResult reply = result.get();
+    const auto& results = reply.response.bulk().results();
+    std::vector<StreamDescription*> declined;
+    if (reply.error || std::cmp_not_equal(results.size(), shards.size())) {
+      for (const auto& [stream, shard] : shards) {
+        shard->unavailable = reply.error.value_or(wrong_answer());
+      }
+      return declined;
+    }
+    auto next = shards.begin();
+    for (const wire::BulkResult& each : results) {
+      const auto [stream, shard] = *next++;
+      if (!each.has_offsets()) declined.push_back(stream);
+      shard->start = Offset(each.offsets().start_offset());
+      shard->next = Offset(each.offsets().watermark());
+      shard->bytes = each.offsets().bytes();
+      shard->last_append = each.offsets().watermark_after_us();
+    }
+    return declined;
+  }
+};
+
+std::vector<SizeRequest> size_requests(std::span<StreamDescription> streams) {
+  std::vector<SizeRequest> requests;
+  // The request of each group that is being filled.
+  std::map<GroupId, std::size_t> open;
+  for (StreamDescription& stream : streams) {
+    for (StreamDescription::Shard& shard : stream.shards) {
+      const auto [at, is_new] = open.try_emplace(shard.group, requests.size());
+      if (is_new) requests.emplace_back();
+      auto& shards = requests[at->second].shards;
+      shards.emplace_back(&stream, &shard);
+      if (shards.size() == kBulkShardsMax) open.erase(at);
+    }
+  }
+  return requests;
 }
 
 }  // namespace
@@ -125,6 +186,35 @@ Result<StreamDescription> AskingClient::describe_stream(std::string_view name) {
   StreamDescription stream = description_of(response.describe_stream());
   if (reaches_other_nodes()) complete(request, stream);
   return stream;
+}
+
+void AskingClient::measure_streams(std::span<StreamDescription> streams) {
+  // All groups are asked at once, so that several without a node cost one time limit together.
+  std::vector<SizeRequest> requests = size_requests(streams);
+  const Retry retry = reaches_other_nodes() ? Retry::kIdempotent : Retry::kNever;
+  for (SizeRequest& request : requests) {
+    request.result = begin_to_ask(request.encode(), std::nullopt, retry, {});
+  }
+  std::set<StreamDescription*> declined;
+  for (SizeRequest& request : requests) {
+    for (StreamDescription* const stream : request.finish()) declined.insert(stream);
+  }
+  // These have moved shards, or were just created or deleted. A group that does not answer is
+  // waited for only once.
+  std::map<GroupId, Error> silent;
+  for (StreamDescription* const stream : declined) {
+    std::optional<Error> trouble;
+    for (const StreamDescription::Shard& shard : stream->shards) {
+      if (shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
+      if (silent.contains(shard.group)) trouble = silent.at(shard.group);
+    }
+    auto described = trouble ? std::unexpected(*trouble) : describe_stream(stream->name);
+    if (described) stream->shards = std::move(described->shards);
+    for (StreamDescription::Shard& shard : stream->shards) {
+      if (described && shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
+      if (!described) shard.unavailable = described.error();
+    }
+  }
 }
 
 Result<StreamDescription> AskingClient::describe_sections(std::string_view name) {

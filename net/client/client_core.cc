@@ -38,7 +38,8 @@ bool suggests_stale_routing(const Call& call, const CallResult& result) {
   if (code == Errc::kNotLeader) return true;
   // kNotFound for a call without a shard means that group 0 does not know the stream. That does not
   // depend on the leader.
-  return call.shard && (code == Errc::kUnavailable || code == Errc::kNotFound);
+  const bool of_shards = call.shard || call.request.has_bulk() || call.request.has_watch();
+  return of_shards && (code == Errc::kUnavailable || code == Errc::kNotFound);
 }
 
 }  // namespace
@@ -216,8 +217,8 @@ void ClientCore::attempt(std::uint64_t token, Pending& pending, Moment now) {
   const auto id = connection_for(pending.call);
   pending.asked = current_endpoint_;
   if (id) {
-    // Keep the request for another attempt. The payload is shared, not copied.
-    const bool again = pending.call.retry != Retry::kNever;
+    // Keep the request for another attempt, or for learn(). The payload is shared, not copied.
+    const bool again = pending.call.retry != Retry::kNever || group_of(pending.call.request);
     connections_.at(*id)->submit(token,
                                  again ? pending.call.request : std::move(pending.call.request),
                                  pending.call.payload, pending.call.deadline, now);

@@ -68,6 +68,11 @@ std::string ClientTail::cursor() const {
   return state_->core.cursor();
 }
 
+std::string ClientTail::short_cursor() const {
+  const MutexLock lock(state_->mutex);
+  return state_->core.short_cursor();
+}
+
 void ClientTail::stop() {
   const MutexLock lock(state_->mutex);
   state_->stopped = true;

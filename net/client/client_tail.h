@@ -46,6 +46,7 @@ class ClientTail final : public Tail {
 
   Result<Item> next(std::chrono::milliseconds wait) override;
   [[nodiscard]] std::string cursor() const override;
+  [[nodiscard]] std::string short_cursor() const override;
   void stop() override;
 
  private:

@@ -4,10 +4,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <utility>
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -18,7 +20,8 @@ namespace {
 
 constexpr std::string_view kVersion = "v2:";
 // Positions of one cursor; more is not something that a tail has written.
-constexpr std::size_t kPositionsMax = 65536;
+constexpr std::size_t kPositionsMax = std::size_t{1} << 20;
+constexpr std::string_view kTimeVersion = "t1:";
 
 // The piece up to `end`, removed from `text` together with it.
 std::string_view cut(std::string_view& text, char end) {
@@ -74,6 +77,11 @@ std::string format_cursor(const TailPositions& positions) {
 
 Result<TailPositions> parse_cursor(const std::string_view text) {
   if (!text.starts_with(kVersion)) {
+    if (is_time_cursor(text)) {
+      return fail(Errc::kUnsupported,
+                  "this cursor has a time instead of offsets, because HTTP made it for more than "
+                  "256 shards; pass it to the HTTP API");
+    }
     if (names_a_version(text)) {
       return fail(Errc::kUnsupported, "the cursor begins with '" +
                                           std::string(text.substr(0, text.find(':'))) +
@@ -115,6 +123,43 @@ Result<TailPositions> parse_cursor(const std::string_view text) {
     return fail(Errc::kInvalidArgument, "the cursor names no stream");
   }
   return positions;
+}
+
+std::string format_time_cursor(const TimeCursor& cursor) {
+  std::string text = std::string(kTimeVersion) + std::to_string(cursor.time);
+  for (const auto& [group, time] : cursor.groups) {
+    text += "," + std::to_string(group.value()) + "=" + std::to_string(time);
+  }
+  return cursor.positions.empty() ? text : text + "/" + format_cursor(cursor.positions);
+}
+
+bool is_time_cursor(std::string_view text) { return text.starts_with(kTimeVersion); }
+
+Result<TimeCursor> parse_time_cursor(const std::string_view text) {
+  const auto time_in = [](std::string_view digits) {
+    const auto time = number<TimeUs>(digits);
+    return time >= 0 && time < std::numeric_limits<TimeUs>::max() ? time : std::nullopt;
+  };
+  std::string_view rest = text.substr(kTimeVersion.size());
+  std::string_view times = cut(rest, '/');
+  if (times.ends_with(',')) return malformed(text, times, "TIME,GROUP=TIME");
+  const std::string_view first = cut(times, ',');
+  const auto time = time_in(first);
+  if (!time) return malformed(text, first, "a time in microseconds");
+  TimeCursor cursor{.time = *time};
+  while (!times.empty()) {
+    const std::string_view piece = cut(times, ',');
+    std::string_view value = piece;
+    const auto group = number<std::uint32_t>(cut(value, '='));
+    const auto of_group = time_in(value);
+    if (!group || !of_group || !cursor.groups.emplace(GroupId(*group), *of_group).second) {
+      return malformed(text, piece, "GROUP=TIME with a group that comes once");
+    }
+  }
+  if (!text.contains('/')) return cursor;
+  TRY_ASSIGN(positions, parse_cursor(rest));
+  cursor.positions = std::move(positions);
+  return cursor;
 }
 
 }  // namespace lignum::net

@@ -31,4 +31,25 @@ using TailPositions = std::map<ShardKey, TailPlace>;
 // unknown version.
 [[nodiscard]] Result<TailPositions> parse_cursor(std::string_view text);
 
+// The position of a tail in append time. Its size does not depend on the number of shards.
+struct TimeCursor {
+  // A shard continues with its first record after this time, or after that of its group.
+  TimeUs time = 0;
+  std::map<GroupId, TimeUs> groups = {};
+  // These shards continue at an offset instead.
+  TailPositions positions = {};
+
+  [[nodiscard]] TimeUs time_of(GroupId group) const {
+    const auto found = groups.find(group);
+    return found == groups.end() ? time : found->second;
+  }
+  friend bool operator==(const TimeCursor&, const TimeCursor&) = default;
+};
+
+// Prints "t1:<time>,<group>=<time>,...", followed by "/" and a "v2:" cursor if it has positions.
+[[nodiscard]] std::string format_time_cursor(const TimeCursor& cursor);
+[[nodiscard]] bool is_time_cursor(std::string_view text);
+// Precondition: is_time_cursor(text). Errors as parse_cursor().
+[[nodiscard]] Result<TimeCursor> parse_time_cursor(std::string_view text);
+
 }  // namespace lignum::net

@@ -5,9 +5,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <memory>
 #include <optional>
+#include <set>
 #include <span>
+#include <tuple>
+#include <utility>
 #include <vector>
 
 #include "net/client/tail_shard.h"
@@ -33,9 +35,59 @@ struct MergeStep {
   std::optional<TimeUs> target;
 };
 
-// Returns the next step. Also ends the shards whose first batch is not before `until`.
-[[nodiscard]] MergeStep next_step(std::span<const std::unique_ptr<TailShard>> shards,
-                                  std::optional<TimeUs> until);
+// The shards of a tail, indexed by what the merge needs next. A step costs O(log n) for n shards.
+//
+// Owned by TailReader. Quiet shards without batches are not indexed; the caller passes their common
+// bound (TailGroups::quiet_bound()).
+class TailMerge {
+ public:
+  // `shards` must outlive the merge.
+  explicit TailMerge(TailShards& shards) : shards_(shards) {}
+
+  // Indexes all shards. Call after they have begun.
+  void begin(std::optional<TimeUs> until);
+  // Call after every change of a shard. Also ends it if its first batch is not before `until`.
+  void update(TailShard& shard);
+
+  [[nodiscard]] MergeStep next_step(std::optional<TimeUs> quiet_bound) const;
+  // Every batch with an append time up to this has been taken.
+  [[nodiscard]] TimeUs frontier(std::optional<TimeUs> quiet_bound) const;
+  // Of the unfinished shards without batches, the one with the lowest bound. May be null.
+  [[nodiscard]] const TailShard* awaited() const;
+  // True if no batch can be returned before `shard` has got further.
+  [[nodiscard]] bool waits_for(const TailShard& shard) const;
+  // A shard that has counts from its node, or null.
+  [[nodiscard]] TailShard* counted() const;
+  [[nodiscard]] std::size_t counted_shards() const { return counted_.size(); }
+  // The indexes of the shards that a problem holds up.
+  [[nodiscard]] const std::set<std::uint32_t>& stalled() const { return stalled_; }
+  // The number of shards that have batches, or are neither finished nor quiet.
+  [[nodiscard]] std::size_t open_shards() const { return heads_.size() + waiting_.size(); }
+  [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
+
+ private:
+  // How a shard is indexed.
+  struct Slot {
+    enum class In : std::uint8_t { kNeither, kHeads, kWaiting };
+    In in = In::kNeither;
+    TimeUs time = 0;
+    std::size_t bytes = 0;
+  };
+
+  TailShards& shards_;
+  std::optional<TimeUs> until_;
+  std::vector<Slot> slots_;
+  // Shards with batches, as (append time of the first one, key, index).
+  std::set<std::tuple<TimeUs, ShardKey, std::uint32_t>> heads_;
+  // Shards without batches that may get some, as (bound, index).
+  std::set<std::pair<TimeUs, std::uint32_t>> waiting_;
+  std::set<std::uint32_t> gaps_;
+  std::set<std::uint32_t> counted_;
+  std::set<std::uint32_t> stalled_;
+  // The latest append time of all batches that were queued.
+  std::optional<TimeUs> latest_;
+  std::size_t buffered_bytes_ = 0;
+};
 
 // The reply of a node about one shard.
 struct TailBounds {
@@ -46,6 +98,8 @@ struct TailBounds {
   TimeUs closed = 0;
   // Append time of the record before the watermark.
   std::optional<TimeUs> last_append = std::nullopt;
+  // Append time of the record at `at`, if it is known.
+  std::optional<TimeUs> at_time = std::nullopt;
 };
 
 // Finds the last N records of several shards in their merged order. It searches back in windows of
@@ -67,6 +121,8 @@ class LastSearch {
 
   // Start of the window. The owner requests the offset at this time from every shard.
   [[nodiscard]] TimeUs window_start() const { return newest_ - span_; }
+  // False if the shard certainly has no record in the window, so that it need not be asked.
+  [[nodiscard]] bool may_be_in_window(std::size_t shard) const;
   enum class Verdict : std::uint8_t { kAskAgain, kScan };
   // Receives the offsets at window_start(). kAskAgain: too few or far too many records, request the
   // next window. kScan: read the records and count them.
@@ -78,7 +134,9 @@ class LastSearch {
   [[nodiscard]] const std::vector<TailBounds>& ends() const { return ends_; }
 
   // Receives a record that passes the filter, in the merged order.
-  void on_record(std::size_t shard, Offset offset);
+  void on_record(std::size_t shard, Offset offset, TimeUs append_time);
+  // After on_scanned(): the append time of the first record found. Empty if there is none.
+  [[nodiscard]] std::optional<TimeUs> first_time() const;
   // Called after the scan. Returns the start position of each shard, or nothing if too few records
   // passed: then request the next window.
   [[nodiscard]] std::optional<std::vector<Offset>> on_scanned();
@@ -87,6 +145,7 @@ class LastSearch {
   struct Place {
     std::size_t shard;
     Offset offset;
+    TimeUs append_time;
   };
 
   // The records in a window of time.
@@ -100,9 +159,13 @@ class LastSearch {
 
   [[nodiscard]] Window window(std::span<const TailBounds> at) const;
   [[nodiscard]] Verdict next_window();
+  // The length of the window that follows one of too_short_.
+  [[nodiscard]] TimeUs grown_span() const;
 
   std::uint64_t count_;
   std::vector<TailBounds> ends_;
+  // The known times of the shards' last records, latest first.
+  std::vector<TimeUs> last_appends_;
   TimeUs newest_;
   TimeUs span_;
   // Number of records that a window must have before it is scanned. Larger than `count_` after too

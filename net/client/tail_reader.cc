@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <expected>
-#include <memory>
+#include <limits>
 #include <optional>
 #include <span>
 #include <string>
@@ -14,6 +14,7 @@
 #include "net/client/client.h"
 #include "net/client/record_fields.h"
 #include "net/client/tail_cursor.h"
+#include "net/client/tail_groups.h"
 #include "net/client/tail_merge.h"
 #include "net/client/tail_shard.h"
 #include "net/wire/moment.h"
@@ -54,24 +55,43 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Moment 
     on_own_reply(token, result, now);
     return;
   }
-  TailShard& shard = *shards_.at(owner - 1);
+  if (groups_ && owner == TailGroups::kTokenBase) {
+    const TailGroups::Outcome outcome = groups_->on_reply(token, result, now, requests_);
+    if (outcome.progress) silent_since_.reset();
+    if (outcome.resolve) resolve_soon(now);
+    if (outcome.error) fail(*outcome.error);
+    return;
+  }
+  TailShard& shard = shards_[owner - 1];
   const Offset fetched = shard.fetched();
   const TailShard::Effect effect = shard.on_reply(token, result, now);
   if (shard.fetched() != fetched) {
     silent_since_.reset();
   }
+  refresh(shard);
   switch (effect) {
     case TailShard::Effect::kNone:
       return;
     case TailShard::Effect::kStreamMayBeGone:
-      if (!resolving_ && !resolve_at_) {
-        resolve_at_ = now + backoff_.next();
-      }
+      resolve_soon(now);
       return;
     case TailShard::Effect::kFailed:
       fail(shard.error());
       return;
   }
+}
+
+void TailReader::resolve_soon(Moment now) {
+  if (!resolving_ && !resolve_at_) resolve_at_ = now + backoff_.next();
+}
+
+void TailReader::refresh(TailShard& shard) {
+  merge_.update(shard);
+  if (groups_) groups_->schedule(shard);
+}
+
+MergeStep TailReader::next_step() const {
+  return merge_.next_step(groups_ ? groups_->quiet_bound() : std::nullopt);
 }
 
 void TailReader::turn(Moment now) {
@@ -104,15 +124,20 @@ void TailReader::follow_up(Moment now) {
   if (phase_ != Phase::kScanning && phase_ != Phase::kReading) {
     return;
   }
-  for (const auto& shard : shards_) {
-    shard->turn(now, requests_);
+  if (groups_) {
+    groups_->turn(now, requests_);
+  } else {
+    for (TailShard& shard : shards_) shard.turn(now, requests_);
   }
   close_target_.reset();
   if (phase_ == Phase::kReading && options_.tail.follow && !current_) {
     ask_for_closing(now);
   }
-  for (const auto& shard : shards_) {
-    next_wakeup_ = std::min(next_wakeup_, shard->next_wakeup());
+  if (groups_) {
+    next_wakeup_ = groups_->next_wakeup();
+  } else {
+    for (const TailShard& shard : shards_)
+      next_wakeup_ = std::min(next_wakeup_, shard.next_wakeup());
   }
   if (resolve_at_) {
     if (now >= *resolve_at_) {
@@ -127,8 +152,8 @@ void TailReader::follow_up(Moment now) {
 
 void TailReader::watch_silence(Moment now) {
   const bool endless = phase_ == Phase::kReading && options_.tail.follow;
-  const bool waits = !endless && !current_ && counted_shard() == nullptr &&
-                     next_step(shards_, settings_.until).kind == MergeStep::Kind::kBlocked;
+  const bool waits = !endless && !current_ && merge_.counted() == nullptr &&
+                     next_step().kind == MergeStep::Kind::kBlocked;
   if (!waits) {
     // Whoever takes no records keeps the tail from asking.
     silent_since_.reset();
@@ -140,20 +165,19 @@ void TailReader::watch_silence(Moment now) {
     next_wakeup_ = std::min(next_wakeup_, deadline);
     return;
   }
-  const auto awaited = std::ranges::find_if(
-      shards_, [](const auto& shard) { return shard->head() == nullptr && !shard->finished(); });
-  CHECK(awaited != shards_.end());
-  std::string why = "nothing arrived of " + (*awaited)->stream() + "/" +
-                    std::to_string((*awaited)->key().shard.value()) + " for " +
+  const TailShard* const awaited = merge_.awaited();
+  CHECK(awaited != nullptr);
+  std::string why = "nothing arrived of " + awaited->stream() + "/" +
+                    std::to_string(awaited->key().shard.value()) + " for " +
                     std::to_string(options_.request_timeout / kMillisecond) + " ms";
-  if (const std::optional<Error>& trouble = (*awaited)->stalled()) {
+  if (const std::optional<Error> trouble = awaited->stalled() ? awaited->stalled() : stalled()) {
     why += "; the last attempt ended with " + trouble->describe();
   }
   fail(Error(Errc::kTimeout, std::move(why)));
 }
 
 void TailReader::ask_for_closing(Moment now) {
-  const MergeStep step = next_step(shards_, settings_.until);
+  const MergeStep step = next_step();
   if (step.kind != MergeStep::Kind::kBlocked) {
     return;
   }
@@ -161,10 +185,10 @@ void TailReader::ask_for_closing(Moment now) {
   // Nobody waits, but the end can only be known by a clock that has passed it.
   const auto target =
       step.target || !settings_.until ? step.target : std::optional(*settings_.until - 1);
-  for (const auto& shard : shards_) {
-    if (target && shard->head() == nullptr) {
-      shard->ask_close(*target, now, requests_);
-    }
+  if (!target) return;
+  if (groups_) return groups_->ask_close(*target, now, requests_);
+  for (TailShard& shard : shards_) {
+    if (shard.head() == nullptr) shard.ask_close(*target, now, requests_);
   }
 }
 
@@ -176,11 +200,13 @@ Result<std::optional<Tail::Item>> TailReader::next() {
       }
       continue;
     }
-    if (TailShard* const counted = counted_shard()) {
+    if (TailShard* const counted = merge_.counted()) {
       wants_turn_ = true;
-      return Tail::Item(counted->take_counts());
+      Tail::Item counts(counted->take_counts());
+      refresh(*counted);
+      return counts;
     }
-    const MergeStep step = next_step(shards_, settings_.until);
+    const MergeStep step = next_step();
     if (step.kind == MergeStep::Kind::kDone) {
       return Tail::Item(Tail::End{});
     }
@@ -199,13 +225,6 @@ Result<std::optional<Tail::Item>> TailReader::next() {
     return std::unexpected(*error_);
   }
   return std::optional<Tail::Item>();
-}
-
-TailShard* TailReader::counted_shard() const {
-  if (!settings_.count) return nullptr;
-  const auto found =
-      std::ranges::find_if(shards_, [](const auto& shard) { return shard->counts().has_value(); });
-  return found == shards_.end() ? nullptr : found->get();
 }
 
 std::optional<Tail::Item> TailReader::take_record(Current& current) {
@@ -227,6 +246,7 @@ std::optional<Tail::Item> TailReader::take_gap(TailShard& shard) {
   CHECK(gap.has_value());
   if (options_.tail.skip_gaps) {
     shard.clear_gap();
+    refresh(shard);
     wants_turn_ = true;
     return Tail::Item(*gap);
   }
@@ -244,10 +264,15 @@ std::optional<Tail::Item> TailReader::take_gap(TailShard& shard) {
 
 Result<void> TailReader::open(TailShard& shard) {
   TailShard::Batch batch = shard.take();
+  refresh(shard);
   wants_turn_ = true;
-  const TailStart& start = options_.tail.start;
+  if (!cursor_ranges_.empty()) {
+    std::erase_if(ahead_, [&](const auto& each) { return each.second < batch.append_time; });
+    TimeUs& ahead = ahead_[shard.index()];
+    ahead = std::max(ahead, batch.append_time);
+  }
   // A node that lacks a part of the log begins too early.
-  const bool too_old = start.kind == TailStart::Kind::kTime && batch.append_time < start.time;
+  const bool too_old = batch.append_time < start_time(shard);
   if (too_old || (batch.level_mask & settings_.level_mask) == 0) {
     shard.pass(batch);
     return {};
@@ -302,26 +327,52 @@ ReadRecord TailReader::show(const Current& current, const RecordView& record) {
           .fields = fields_};
 }
 
+TailPlace TailReader::resume_place(const TailShard& shard) const {
+  const bool taken = current_ && current_->shard == &shard;
+  return taken && !mutant(Mutant::kCursorForgetsTheBatch) ? shard.place() : shard.resume_from();
+}
+
 std::string TailReader::cursor() const {
   if (phase_ != Phase::kReading) {
-    return cursor_ ? format_cursor(*cursor_) : std::string();
+    return cursor_ ? options_.tail.start.cursor : std::string();
   }
   TailPositions positions;
-  for (const auto& shard : shards_) {
-    const bool taken = current_ && current_->shard == shard.get();
-    const bool forgets = mutant(Mutant::kCursorForgetsTheBatch);
-    positions.emplace(shard->key(), taken && !forgets ? shard->place() : shard->resume_from());
+  for (const TailShard& shard : shards_) {
+    positions.emplace_hint(positions.end(), shard.key(), resume_place(shard));
   }
   return format_cursor(positions);
 }
 
+std::string TailReader::short_cursor() const {
+  if (cursor_ranges_.empty()) return cursor();
+  TimeUs frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
+  if (current_) frontier = std::min(frontier, current_->batch.append_time - 1);
+  if (frontier < time_cursor_from_) return options_.tail.start.cursor;
+  TimeCursor cursor{.time = std::numeric_limits<TimeUs>::max()};
+  for (const auto& [group, range] : cursor_ranges_) {
+    const TimeUs time = std::max(range.least, std::min(frontier, range.most));
+    cursor.groups.emplace(group, time);
+    cursor.time = std::min(cursor.time, time);
+  }
+  std::erase_if(cursor.groups, [&](const auto& group) { return group.second == cursor.time; });
+  for (const auto& [index, time] : ahead_) {
+    const TailShard& shard = shards_[index];
+    if (time > frontier) cursor.positions.emplace(shard.key(), resume_place(shard));
+  }
+  return format_time_cursor(cursor);
+}
+
 std::optional<Error> TailReader::stalled() const {
-  for (const auto& shard : shards_) {
-    const auto& stalled = shard->stalled();
-    // Waiting for `until` is no stall, though the nodes call it skew.
-    if (stalled && (stalled->code() != Errc::kSkew || close_target_)) {
-      return stalled;
-    }
+  // Waiting for `until` is no stall, though the nodes call it skew.
+  const auto is_stall = [this](const Error& error) {
+    return error.code() != Errc::kSkew || close_target_;
+  };
+  for (const std::uint32_t index : merge_.stalled()) {
+    const std::optional<Error>& error = shards_[index].stalled();
+    if (error && is_stall(*error)) return error;
+  }
+  for (const Error& error : groups_ ? groups_->stalled() : std::vector<Error>()) {
+    if (is_stall(error)) return error;
   }
   return std::nullopt;
 }

@@ -5,9 +5,9 @@
 #include <functional>
 #include <limits>
 #include <map>
-#include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <utility>
 #include <variant>
@@ -16,6 +16,7 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
+#include "net/client/tail_groups.h"
 #include "net/client/tail_merge.h"
 #include "net/client/tail_shard.h"
 #include "net/proto/client.pb.h"
@@ -34,15 +35,20 @@ namespace lignum::net {
 // may always hold one batch. A start at the last N records also needs one position for each
 // requested record.
 //
+// A narrow tail sends requests for each shard, which gives the lowest latency. A wide one sends
+// them for each group (tail_groups.h), and takes about 700 bytes for each shard.
+//
 //     kResolving --names--> kLocating --bounds--> kReading
 //                              |   ^                 ^
 //                              v   | window too small|
 //                           kScanning ---------------+      (kLast only)
 class TailReader {
  public:
-  static constexpr std::size_t kShardsMax = 4096;
+  // Five times the shards of 50,000 streams with the default settings.
+  static constexpr std::size_t kShardsMax = 1'000'000;
   static constexpr std::uint64_t kLastMax = 1'000'000;
-  // Limit for the bytes of names in one request. A single name may be longer.
+  // Limits for the names in one request; a node looks up no more. A single name may be longer.
+  static constexpr int kNamesMax = 256;
   static constexpr std::size_t kNamesBytesMax = std::size_t{64} << 10;
 
   struct Options {
@@ -52,9 +58,15 @@ class TailReader {
     Moment request_timeout = 10 * kSecond;
     Backoff::Options backoff;
     std::uint64_t seed = 0;
+    // A tail with more shards is wide.
+    std::size_t narrow_shards_max = 64;
+    // With more shards, short_cursor() returns a TimeCursor. An offset takes about 25 bytes.
+    std::size_t offset_cursor_shards_max = 256;
   };
 
   explicit TailReader(Options options);
+  TailReader(const TailReader&) = delete;
+  TailReader& operator=(const TailReader&) = delete;
 
   // Events. Call turn() after every event, and whenever wants_turn() is true.
   void on_reply(std::uint64_t token, const CallResult& result, Moment now);
@@ -73,6 +85,8 @@ class TailReader {
   [[nodiscard]] Result<std::optional<Tail::Item>> next();
 
   [[nodiscard]] std::string cursor() const;
+  // See Tail::short_cursor().
+  [[nodiscard]] std::string short_cursor() const;
   // The problem that holds the tail up, if there is one.
   [[nodiscard]] std::optional<Error> stalled() const;
   // Makes next() return this error from now on.
@@ -88,21 +102,40 @@ class TailReader {
     BatchReader reader;
   };
 
+  // The times that a TimeCursor may have for a group.
+  struct CursorRange {
+    // The tail has started after this time.
+    TimeUs least = 0;
+    // A tail that does not follow reads no later record.
+    TimeUs most = 0;
+  };
+
   [[nodiscard]] Result<void> check_options() const;
+  [[nodiscard]] Result<void> parse_start();
   void send_resolve(Moment now);
   // Requests the next names, as many as fit into one request.
   void send_names(Moment now);
   void on_own_reply(std::uint64_t token, const CallResult& result, Moment now);
   void on_resolve(const CallResult& result, Moment now);
   void on_all_resolved(Moment now);
+  [[nodiscard]] Result<void> add_streams();
   [[nodiscard]] Result<void> add_shards(const wire::StreamInfo& stream);
   // kNotFound if a stream was deleted, or replaced by one with the same name.
   [[nodiscard]] Result<void> check_alive() const;
-  void locate(std::optional<TimeUs> at, Moment now);
-  void ask_offsets(std::size_t shard, Moment now);
+  // Takes the groups of the shards from resolved_.
+  void regroup();
+  void resolve_soon(Moment now);
+  // Requests the bounds of the shards, and their offsets at the start of the tail or of the window.
+  void locate(Moment now);
+  // The append time of the first record that the tail wants of a shard, if it starts by time.
+  [[nodiscard]] std::optional<TimeUs> start_time(const TailShard& shard) const;
+  // Sends one request for the shards: a bulk request, or else an ordinary one for a single shard.
+  enum class Asking : std::uint8_t { kBulk, kSingle };
+  void ask_offsets(std::vector<std::uint32_t> shards, Asking asking, Moment now);
   // True if the shard's leader must confirm that the end is current.
   [[nodiscard]] bool confirms_end(std::size_t shard) const;
-  void on_offsets(std::size_t shard, const CallResult& result, Moment now);
+  void on_offsets(std::uint64_t token, const CallResult& result, Moment now);
+  void take_offsets(std::size_t shard, const wire::OffsetsReply& reply);
   void on_all_located(Moment now);
   void follow_up(Moment now);
   // If the merge waits for a shard without batches: requests the closed time of that shard.
@@ -111,8 +144,16 @@ class TailReader {
   void watch_silence(Moment now);
   [[nodiscard]] Result<TailPlace> start_of(std::size_t shard) const;
   // kNotFound if the cursor names a shard that this tail does not read.
-  [[nodiscard]] Result<void> check_cursor() const;
+  [[nodiscard]] Result<void> check_cursor();
   void begin_reading(const std::vector<TailPlace>& starts, const std::vector<TailBounds>& ends);
+  // Indexes and schedules the shards, which have begun.
+  void begin_merge(Phase phase);
+  void prepare_time_cursors(const std::vector<TailBounds>& ends);
+  // Call after every change of a shard.
+  void refresh(TailShard& shard);
+  [[nodiscard]] MergeStep next_step() const;
+  // Where a cursor continues in the shard.
+  [[nodiscard]] TailPlace resume_place(const TailShard& shard) const;
   // For kLast: searches the next window.
   void search_last(Moment now);
   void scan(Moment now);
@@ -122,8 +163,6 @@ class TailReader {
   [[nodiscard]] Result<void> open(TailShard& shard);
   // Returns nothing after fail(), and at the end of the batch, which it then removes.
   [[nodiscard]] std::optional<Tail::Item> take_record(Current& current);
-  // Null if no shard has a count of records from its node (TailOptions::count).
-  [[nodiscard]] TailShard* counted_shard() const;
   // Returns nothing, and calls fail(), unless gaps may be skipped.
   [[nodiscard]] std::optional<Tail::Item> take_gap(TailShard& shard);
   // Returns the next matching record of the batch; null at its end.
@@ -140,19 +179,36 @@ class TailReader {
   std::size_t names_asked_ = 0;
   std::optional<Moment> resolve_at_;
   Backoff backoff_;
-  std::vector<std::unique_ptr<TailShard>> shards_;
+  TailShards shards_;
+  TailMerge merge_{shards_};
+  // Only in a wide tail.
+  std::optional<TailGroups> groups_;
   // The last OffsetsReply of each shard.
   std::vector<TailBounds> bounds_;
-  std::size_t located_ = 0;
-  std::uint32_t locate_round_ = 0;
-  std::optional<TimeUs> locate_time_;
+  // The offsets requests in flight, by token.
+  struct Locating {
+    std::vector<std::uint32_t> shards;
+    Asking asking = Asking::kSingle;
+  };
+  std::map<std::uint64_t, Locating> locating_;
+  std::uint32_t next_token_ = 0;
   // True if the leaders have confirmed the ends. Then a position above the end is an error, and a
   // tail may end there.
   bool ends_confirmed_ = false;
   // Shards of halted groups without another leader. Nobody can confirm their ends, and they get no
   // more records.
   std::set<std::size_t> halted_;
+  // The start cursor. With a TimeCursor, cursor_ has its positions.
   std::optional<TailPositions> cursor_;
+  std::optional<TimeCursor> time_cursor_;
+  // Its time for each shard, by the group that the shard had at the start.
+  std::vector<TimeUs> cursor_times_;
+  // For short_cursor(); empty if that returns offsets.
+  std::map<GroupId, CursorRange> cursor_ranges_;
+  // Before the merge has reached this time, no TimeCursor describes a start at offsets.
+  TimeUs time_cursor_from_ = std::numeric_limits<TimeUs>::min();
+  // The shards that may have returned records beyond the frontier of the merge: index and time.
+  std::map<std::uint32_t, TimeUs> ahead_;
   std::optional<LastSearch> last_;
   std::optional<Current> current_;
   std::vector<FieldView> fields_;

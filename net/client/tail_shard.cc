@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -26,10 +27,6 @@ namespace lignum::net {
 
 namespace {
 
-// On top of the wait: what a read itself may take.
-constexpr Moment kReadTimeout = 10 * kSecond;
-// A clock that is behind is asked again at this pace.
-constexpr Moment kSkewPause = 200 * kMillisecond;
 // A shard that moves is no trouble, unless it takes more attempts than this.
 constexpr int kQuietRedirectsMax = 6;
 // An empty answer that came sooner than this did not wait, though asked to.
@@ -43,6 +40,7 @@ TailShard::TailShard(const Settings& settings, ShardKey key, std::string stream,
     : settings_(settings),
       key_(key),
       stream_(std::move(stream)),
+      index_(token_base - 1),
       next_token_(static_cast<std::uint64_t>(token_base) << 32U),
       backoff_(settings.backoff, seed) {}
 
@@ -55,6 +53,8 @@ void TailShard::begin(const TailPlace& from, const std::optional<TailPlace>& end
   end_after_ = end ? end->after : std::nullopt;
   bound_ = std::numeric_limits<TimeUs>::min();
   finished_ = false;
+  quiet_ = false;
+  knows_next_time_ = false;
   queue_.clear();
   queued_bytes_ = 0;
   gap_.reset();
@@ -92,12 +92,14 @@ TailRequest TailShard::read(Moment now, std::uint32_t wait_ms) {
   if (fetch_after_) body.set_after_us(*fetch_after_);
   body.set_bytes_max(read_bytes());
   body.set_wait_ms(wait_ms);
-  if (settings_.level_mask != 0xFFFFFFFFU) {
-    body.set_level_mask(settings_.level_mask);
-  }
-  if (!settings_.query.empty()) body.set_query(settings_.query);
-  if (settings_.count) ask_to_count(*settings_.count, body);
+  describe_read(body);
   return request;
+}
+
+void TailShard::describe_read(wire::ReadRequest& request) const {
+  if (settings_.level_mask != 0xFFFFFFFFU) request.set_level_mask(settings_.level_mask);
+  if (!settings_.query.empty()) request.set_query(settings_.query);
+  if (settings_.count) ask_to_count(*settings_.count, request);
 }
 
 void TailShard::ask_to_count(const CountBy& by, wire::ReadRequest& request) const {
@@ -114,10 +116,55 @@ void TailShard::ask_to_count(const CountBy& by, wire::ReadRequest& request) cons
   if (settings_.until) wish.set_until_us(*settings_.until);
 }
 
+bool TailShard::wants_read() const {
+  if (finished_ || quiet_ || gap_ || counts_ || poll_) return false;
+  const std::size_t next =
+      std::clamp<std::size_t>(settings_.buffer_bytes / 2, kReadBytesMin, kReadBytesMax);
+  return queue_.empty() || queued_bytes_ + next <= settings_.buffer_bytes;
+}
+
+void TailShard::begin_bulk_read(std::uint64_t token, Moment now, wire::BulkShard& request) {
+  request.set_stream(key_.stream.value());
+  request.set_shard(key_.shard.value());
+  request.set_from_offset(fetch_.value());
+  if (fetch_after_) request.set_after_us(*fetch_after_);
+  if (end_) request.set_below_offset(end_->value());
+  request.set_knows_next_time(knows_next_time_);
+  poll_at_.reset();
+  poll_ = Read{.token = token, .from = fetch_, .sent = now};
+}
+
+bool TailShard::end_bulk_read(std::optional<std::uint64_t> token) {
+  if (!poll_ || poll_->token != token) return false;
+  poll_.reset();
+  return true;
+}
+
+TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, const Payload& payload,
+                                            TimeUs closed, Moment now) {
+  clear_trouble();
+  const Offset from = fetch_;
+  if (result.has_read() && take_reply(result.read(), payload) == Effect::kFailed) {
+    return Effect::kFailed;
+  }
+  if (result.unchanged()) raise_bound(closed);
+  if (result.has_next_time_us()) {
+    raise_bound(result.next_time_us() - 1);
+    knows_next_time_ = true;
+  }
+  // The node lags behind the end, or behind a watch.
+  if (fetch_ == from && !result.postponed()) poll_at_ = now + kHastyPause;
+  return Effect::kNone;
+}
+
+void TailShard::raise_bound(TimeUs time) {
+  bound_ = std::max(bound_, time);
+  check_end();
+}
+
 void TailShard::turn(Moment now, std::vector<TailRequest>& requests) {
   wakeup_ = kMomentMax;
-  const bool room = queue_.empty() || queued_bytes_ + read_bytes() <= settings_.buffer_bytes;
-  if (finished_ || gap_ || counts_ || poll_ || !room) {
+  if (!wants_read()) {
     return;
   }
   if (poll_at_ && now < *poll_at_) {
@@ -220,12 +267,17 @@ void TailShard::meet_gap(Offset to, const Error& error) {
   fetch_ = to;
   fetch_after_.reset();
   entry_ = to;
+  knows_next_time_ = false;
 }
 
-TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result) {
+void TailShard::clear_trouble() {
   stalled_.reset();
   redirects_ = 0;
   backoff_.reset();
+}
+
+TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result) {
+  clear_trouble();
   // The other read was faster: what this one brings is known already.
   if (read.from != fetch_ || finished_ || gap_) {
     return Effect::kNone;
@@ -234,11 +286,16 @@ TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result)
     error_ = Error(Errc::kProtocol, place_text() + ": the answer to a read is none");
     return Effect::kFailed;
   }
-  if (const auto taken = take_batches(result.response.read(), result.payload); !taken) {
+  return take_reply(result.response.read(), result.payload);
+}
+
+TailShard::Effect TailShard::take_reply(const wire::ReadReply& reply, const Payload& payload) {
+  const Offset from = fetch_;
+  knows_next_time_ = false;
+  if (const auto taken = take_batches(reply, payload); !taken) {
     error_ = taken.error();
     return Effect::kFailed;
   }
-  const wire::ReadReply& reply = result.response.read();
   const Offset next(reply.next_offset());
   if (next < fetch_ || (next > fetch_ && !skips_allowed())) {
     error_ = Error(Errc::kProtocol, place_text() + ": the node goes on at offset " +
@@ -248,7 +305,7 @@ TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result)
   fetch_ = next;
   fetch_after_ = reply.has_next_after_us() ? std::optional(reply.next_after_us()) : std::nullopt;
   // Batches were left out: the merge need not wait for them.
-  if (fetch_after_ && next > read.from) bound_ = std::max(bound_, *fetch_after_);
+  if (fetch_after_ && next > from) bound_ = std::max(bound_, *fetch_after_);
   if (reply.next_offset() >= reply.watermark()) {
     bound_ = std::max(bound_, reply.closed_time_us());
   }
@@ -288,12 +345,12 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
     return fail(Errc::kProtocol, place_text() + ": the node's counts are cut off");
   }
   TRY_ASSIGN(counts, counts_of(payload.bytes().subspan(at, reply.counts_bytes())));
-  counts_ = std::move(counts);
+  counts_ = std::make_unique<Counts>(std::move(counts));
   return {};
 }
 
 Counts TailShard::take_counts() {
-  CHECK(counts_.has_value());
+  CHECK(counts_ != nullptr);
   Counts counts = std::move(*counts_);
   counts_.reset();
   return counts;
@@ -344,6 +401,28 @@ TailPlace TailShard::resume_from() const {
 std::string TailShard::place_text() const {
   return stream_ + "/" + std::to_string(key_.shard.value()) + " at offset " +
          std::to_string(fetch_.value());
+}
+
+TailShard& TailShards::add(const TailShard::Settings& settings, ShardKey key, std::string stream,
+                           std::uint64_t seed) {
+  first_.try_emplace(key.stream.value(), shards_.size());
+  const auto token_base = static_cast<std::uint32_t>(shards_.size() + 1);
+  return shards_.emplace_back(settings, key, std::move(stream), token_base, seed + token_base);
+}
+
+TailShard* TailShards::find(ShardKey key) {
+  const auto first = first_.find(key.stream.value());
+  if (first == first_.end()) return nullptr;
+  const std::uint32_t lowest = shards_[first->second].key().shard.value();
+  const std::size_t index = first->second + (key.shard.value() - lowest);
+  return index < shards_.size() && shards_[index].key() == key ? &shards_[index] : nullptr;
+}
+
+std::vector<std::uint64_t> TailShards::stream_ids() const {
+  std::vector<std::uint64_t> ids;
+  ids.reserve(first_.size());
+  for (const auto& [id, index] : first_) ids.push_back(id);
+  return ids;
 }
 
 }  // namespace lignum::net

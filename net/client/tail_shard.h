@@ -4,8 +4,11 @@
 #include <cstdint>
 #include <deque>
 #include <limits>
+#include <list>
+#include <memory>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "net/client/call.h"
@@ -34,7 +37,8 @@ struct TailRequest {
 //
 // Owned by TailReader, which merges the shards; does no input or output. At most two reads are in
 // flight. The *poll* fetches batches, and waits at the watermark while following. The *close* asks
-// the group to advance its closed time, because records of other shards wait for it.
+// the group to advance its closed time, because records of other shards wait for it. In a
+// wide tail, TailGroups sends both for many shards at once.
 //
 //     handed out | current and queued batches | fetched up to here | not fetched
 //                position()                                fetch_  : stamped later than bound()
@@ -70,10 +74,14 @@ class TailShard {
   };
 
   static constexpr std::uint32_t kPollWaitMs = 10'000;
+  // The time that a read may take on top of its wait.
+  static constexpr Moment kReadTimeout = 10 * kSecond;
+  // The pause before a node whose clock is behind is asked again.
+  static constexpr Moment kSkewPause = 200 * kMillisecond;
   static constexpr std::uint32_t kReadBytesMax = 4U << 20;
   static constexpr std::uint32_t kReadBytesMin = 64U << 10;
 
-  // `token_base`: the upper half of all tokens.
+  // `token_base`: the upper half of all tokens; one more than index().
   TailShard(const Settings& settings, ShardKey key, std::string stream, std::uint32_t token_base,
             std::uint64_t seed);
 
@@ -87,6 +95,34 @@ class TailShard {
   void ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
   [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, Moment now);
   [[nodiscard]] Moment next_wakeup() const { return wakeup_; }
+
+  // True if it has room for more batches, needs them, and has no poll in flight.
+  [[nodiscard]] bool wants_read() const;
+  // Set if the next poll must wait until this time.
+  [[nodiscard]] std::optional<Moment> pause_end() const { return poll_at_; }
+  // Sets the parts of a read that all shards of the tail share.
+  void describe_read(wire::ReadRequest& request) const;
+  // Makes the bulk read with this token its poll. Precondition: wants_read().
+  void begin_bulk_read(std::uint64_t token, Moment now, wire::BulkShard& request);
+  // The bulk read has ended. False if the shard does not wait for it any more.
+  [[nodiscard]] bool end_bulk_read(std::optional<std::uint64_t> token);
+  // Call after end_bulk_read() with a result that is not declined. `closed` is that of the reply.
+  [[nodiscard]] Effect on_bulk_result(const wire::BulkResult& result, const Payload& payload,
+                                      TimeUs closed, Moment now);
+  // No unfetched batch has an append time up to `time`.
+  void raise_bound(TimeUs time);
+  // A quiet shard has caught up and is not polled. Its bound is that of its group (TailGroups).
+  [[nodiscard]] bool quiet() const { return quiet_; }
+  void set_quiet(bool quiet) {
+    quiet_ = quiet;
+    poll_at_.reset();
+  }
+  // The group of its newest section, as far as the tail knows.
+  [[nodiscard]] GroupId group() const { return group_; }
+  void set_group(GroupId group) { group_ = group; }
+  // Its position in TailShards.
+  [[nodiscard]] std::uint32_t index() const { return index_; }
+  [[nodiscard]] std::size_t queued_bytes() const { return queued_bytes_; }
 
   // Returns the first fetched batch, or null if no batch is fetched.
   [[nodiscard]] const Batch* head() const { return queue_.empty() ? nullptr : &queue_.front(); }
@@ -109,7 +145,7 @@ class TailShard {
   }
   void clear_gap();
   // Counts that a node has returned. Nothing is fetched until they are taken.
-  [[nodiscard]] const std::optional<Counts>& counts() const { return counts_; }
+  [[nodiscard]] bool has_counts() const { return counts_ != nullptr; }
   [[nodiscard]] Counts take_counts();
   // True if nothing will be fetched after the queued batches.
   [[nodiscard]] bool finished() const { return finished_; }
@@ -146,6 +182,8 @@ class TailShard {
   [[nodiscard]] TailRequest read(Moment now, std::uint32_t wait_ms);
   [[nodiscard]] std::uint32_t read_bytes() const;
   [[nodiscard]] Effect on_read(const Read& read, const CallResult& result);
+  [[nodiscard]] Effect take_reply(const wire::ReadReply& reply, const Payload& payload);
+  void clear_trouble();
   [[nodiscard]] Effect on_trouble(const Error& error, const wire::Response& response, Moment now,
                                   std::optional<Moment>& retry);
   // Handles a node's reply that it cannot return the records before `to`.
@@ -162,6 +200,8 @@ class TailShard {
   const Settings& settings_;
   const ShardKey key_;
   const std::string stream_;
+  const std::uint32_t index_;
+  GroupId group_;
   std::uint64_t next_token_;
   Backoff backoff_;
   TailPlace position_;
@@ -175,11 +215,15 @@ class TailShard {
   std::optional<TimeUs> end_after_;
   TimeUs bound_ = std::numeric_limits<TimeUs>::min();
   bool finished_ = false;
-  std::deque<Batch> queue_;
+  bool quiet_ = false;
+  // bound_ is just before the append time of the first unfetched batch.
+  bool knows_next_time_ = false;
+  // A list, because an empty deque takes 600 bytes, and most shards of a wide tail are empty.
+  std::list<Batch> queue_;
   std::size_t queued_bytes_ = 0;
   std::optional<Gap> gap_;
   std::optional<Error> gap_error_;
-  std::optional<Counts> counts_;
+  std::unique_ptr<Counts> counts_;
   std::optional<Read> poll_;
   std::optional<Read> close_;
   std::optional<Moment> poll_at_;
@@ -189,6 +233,32 @@ class TailShard {
   // Replies in a row that have said that the shard has moved.
   int redirects_ = 0;
   std::optional<Error> error_;
+};
+
+// The shards of a tail, in the order in which they were added. References to them stay valid.
+class TailShards {
+ public:
+  // The shards of a stream must be added one after the other, with consecutive numbers.
+  TailShard& add(const TailShard::Settings& settings, ShardKey key, std::string stream,
+                 std::uint64_t seed);
+  // Null if the tail does not read this shard.
+  [[nodiscard]] TailShard* find(ShardKey key);
+  [[nodiscard]] bool contains(StreamId stream) const { return first_.contains(stream.value()); }
+  // In no particular order.
+  [[nodiscard]] std::vector<std::uint64_t> stream_ids() const;
+
+  [[nodiscard]] std::size_t size() const { return shards_.size(); }
+  [[nodiscard]] TailShard& operator[](std::size_t index) { return shards_.at(index); }
+  [[nodiscard]] const TailShard& operator[](std::size_t index) const { return shards_.at(index); }
+  [[nodiscard]] auto begin() { return shards_.begin(); }
+  [[nodiscard]] auto end() { return shards_.end(); }
+  [[nodiscard]] auto begin() const { return shards_.begin(); }
+  [[nodiscard]] auto end() const { return shards_.end(); }
+
+ private:
+  std::deque<TailShard> shards_;
+  // The index of the first shard of each stream, by its id.
+  std::unordered_map<std::uint64_t, std::size_t> first_;
 };
 
 }  // namespace lignum::net

@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
+#include <limits>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -13,10 +14,12 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
+#include "net/client/tail_groups.h"
 #include "net/client/tail_merge.h"
 #include "net/client/tail_reader.h"
 #include "net/client/tail_shard.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/message.h"
 #include "net/wire/moment.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -28,11 +31,6 @@ namespace {
 
 // Tokens of the tail's own requests have an empty upper half.
 constexpr std::uint64_t kResolveToken = 0xFFFFFFFFU;
-
-std::uint64_t offsets_token(std::uint32_t round, std::size_t shard) {
-  static_assert(TailReader::kShardsMax <= 0x10000);
-  return (std::uint64_t{round & 0x7FFFU} << 16U) | shard;
-}
 
 }  // namespace
 
@@ -66,15 +64,25 @@ Result<void> TailReader::check_options() const {
   return {};
 }
 
+Result<void> TailReader::parse_start() {
+  const TailStart& start = options_.tail.start;
+  if (start.kind != TailStart::Kind::kCursor) return {};
+  if (is_time_cursor(start.cursor)) {
+    TRY_ASSIGN(cursor, parse_time_cursor(start.cursor));
+    cursor_ = cursor.positions;
+    time_cursor_ = std::move(cursor);
+    return {};
+  }
+  TRY_ASSIGN(positions, parse_cursor(start.cursor));
+  cursor_ = std::move(positions);
+  return {};
+}
+
 void TailReader::send_resolve(Moment now) {
   if (phase_ == Phase::kStart) {
-    if (options_.tail.start.kind == TailStart::Kind::kCursor) {
-      auto positions = parse_cursor(options_.tail.start.cursor);
-      if (!positions) {
-        fail(positions.error());
-        return;
-      }
-      cursor_ = std::move(*positions);
+    if (const auto parsed = parse_start(); !parsed) {
+      fail(parsed.error());
+      return;
     }
     phase_ = Phase::kResolving;
   }
@@ -94,7 +102,7 @@ void TailReader::send_names(Moment now) {
   std::size_t bytes = 0;
   for (const std::string& name : std::span(options_.tail.streams).subspan(names_done_)) {
     bytes += name.size();
-    if (body.names_size() > 0 && bytes > kNamesBytesMax) {
+    if (body.names_size() == kNamesMax || (body.names_size() > 0 && bytes > kNamesBytesMax)) {
       break;
     }
     body.add_names(name);
@@ -108,10 +116,7 @@ void TailReader::on_own_reply(std::uint64_t token, const CallResult& result, Mom
     on_resolve(result, now);
     return;
   }
-  const std::size_t shard = token & 0xFFFFU;
-  if (phase_ == Phase::kLocating && token == offsets_token(locate_round_, shard)) {
-    on_offsets(shard, result, now);
-  }
+  on_offsets(token, result, now);
 }
 
 void TailReader::on_resolve(const CallResult& result, Moment now) {
@@ -143,21 +148,10 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
 
 void TailReader::on_all_resolved(Moment now) {
   if (phase_ != Phase::kResolving) {
-    if (const auto alive = check_alive(); !alive) {
-      fail(alive.error());
-    }
-    return;
+    if (const auto alive = check_alive(); !alive) return fail(alive.error());
+    return regroup();
   }
-  for (const std::string& name : options_.tail.streams) {
-    const auto found = resolved_.find(name);
-    const auto added = found == resolved_.end()
-                           ? lignum::fail(Errc::kNotFound, "stream '" + name + "' does not exist")
-                           : add_shards(found->second);
-    if (!added) {
-      fail(added.error());
-      return;
-    }
-  }
+  if (const auto added = add_streams(); !added) return fail(added.error());
   const TailOptions& tail = options_.tail;
   settings_ = {.buffer_bytes = tail.buffer_bytes_max / std::max<std::size_t>(1, shards_.size()),
                .level_mask = tail.level_mask,
@@ -167,61 +161,112 @@ void TailReader::on_all_resolved(Moment now) {
                .until = tail.until,
                .backoff = options_.backoff};
   if (tail.start.kind == TailStart::Kind::kTime) settings_.since = tail.start.time;
+  if (shards_.size() > options_.narrow_shards_max) {
+    groups_.emplace(shards_, merge_,
+                    TailGroups::Options{.buffer_bytes_max = tail.buffer_bytes_max,
+                                        .until = tail.until,
+                                        .backoff = options_.backoff,
+                                        .seed = options_.seed});
+  }
+  if (time_cursor_) {
+    for (const TailShard& shard : shards_)
+      cursor_times_.push_back(time_cursor_->time_of(shard.group()));
+  }
   // Who follows will see what a new leader does not know yet; the others would end before it.
   ends_confirmed_ = !tail.follow;
-  const bool by_time = tail.start.kind == TailStart::Kind::kTime;
-  locate(by_time ? std::optional(tail.start.time) : std::nullopt, now);
+  locate(now);
+}
+
+Result<void> TailReader::add_streams() {
+  std::size_t shards = 0;
+  for (const auto& [name, stream] : resolved_) {
+    shards += static_cast<std::size_t>(stream.shards_size());
+  }
+  if (shards > kShardsMax) {
+    return lignum::fail(Errc::kTooLarge,
+                        std::to_string(resolved_.size()) + " streams with " +
+                            std::to_string(shards) + " shards match, but one read covers at most " +
+                            std::to_string(kShardsMax) + " shards; use a narrower pattern");
+  }
+  for (const std::string& name : options_.tail.streams) {
+    const auto found = resolved_.find(name);
+    if (found == resolved_.end()) {
+      return lignum::fail(Errc::kNotFound, "stream '" + name + "' does not exist");
+    }
+    TRY(add_shards(found->second));
+  }
+  return {};
 }
 
 Result<void> TailReader::add_shards(const wire::StreamInfo& stream) {
   const StreamId id(stream.id());
-  bool found = false;
+  if (shards_.contains(id)) {
+    return lignum::fail(Errc::kInvalidArgument, "stream '" + stream.name() + "' is named twice");
+  }
   for (int i = 0; i < stream.shards_size(); ++i) {
     const ShardNumber number(static_cast<std::uint32_t>(i));
-    if (options_.tail.shard && *options_.tail.shard != number) {
-      continue;
-    }
-    const ShardKey key{.stream = id, .shard = number};
-    const bool twice =
-        std::ranges::any_of(shards_, [&](const auto& shard) { return shard->key() == key; });
-    if (twice || shards_.size() >= kShardsMax) {
-      return twice ? lignum::fail(Errc::kInvalidArgument,
-                                  "stream '" + stream.name() + "' is named twice")
-                   : lignum::fail(Errc::kTooLarge, "one tail reads at most " +
-                                                       std::to_string(kShardsMax) + " shards");
-    }
-    found = true;
-    const auto base = static_cast<std::uint32_t>(shards_.size() + 1);
-    shards_.push_back(
-        std::make_unique<TailShard>(settings_, key, stream.name(), base, options_.seed + base));
+    if (options_.tail.shard && *options_.tail.shard != number) continue;
+    shards_.add(settings_, {.stream = id, .shard = number}, stream.name(), options_.seed)
+        .set_group(GroupId(stream.shards(i).group()));
   }
-  if (!found) {
+  if (!shards_.contains(id)) {
     return lignum::fail(Errc::kNotFound, "stream '" + stream.name() + "' has no such shard");
   }
   return {};
 }
 
 Result<void> TailReader::check_alive() const {
-  for (const auto& shard : shards_) {
-    const auto found = resolved_.find(shard->stream());
-    if (found == resolved_.end() || StreamId(found->second.id()) != shard->key().stream) {
+  for (const TailShard& shard : shards_) {
+    const auto found = resolved_.find(shard.stream());
+    if (found == resolved_.end() || StreamId(found->second.id()) != shard.key().stream) {
       return lignum::fail(Errc::kNotFound,
-                          "stream '" + shard->stream() + "' was deleted while it was read");
+                          "stream '" + shard.stream() + "' was deleted while it was read");
     }
   }
   return {};
 }
 
-void TailReader::locate(std::optional<TimeUs> at, Moment now) {
+void TailReader::regroup() {
+  if (!groups_) return;
+  for (const auto& [name, stream] : resolved_) {
+    for (const wire::ShardPlacement& placement : stream.shards()) {
+      TailShard* const shard =
+          shards_.find({.stream = StreamId(stream.id()), .shard = ShardNumber(placement.shard())});
+      if (shard != nullptr) groups_->regroup(*shard, GroupId(placement.group()));
+    }
+  }
+}
+
+std::optional<TimeUs> TailReader::start_time(const TailShard& shard) const {
+  const TailStart& start = options_.tail.start;
+  if (start.kind == TailStart::Kind::kTime) return start.time;
+  if (!time_cursor_ || time_cursor_->positions.contains(shard.key())) return std::nullopt;
+  return cursor_times_.at(shard.index()) + 1;
+}
+
+void TailReader::locate(Moment now) {
   phase_ = Phase::kLocating;
   silent_since_.reset();
-  ++locate_round_;
-  located_ = 0;
-  locate_time_ = at;
-  bounds_.assign(shards_.size(), {});
-  for (std::size_t i = 0; i < shards_.size(); ++i) {
-    ask_offsets(i, now);
+  locating_.clear();
+  bounds_ = last_ ? last_->ends() : std::vector<TailBounds>(shards_.size());
+  std::map<GroupId, std::vector<std::uint32_t>> by_group;
+  for (const TailShard& shard : shards_) {
+    const std::uint32_t index = shard.index();
+    if (last_ && !last_->may_be_in_window(index)) continue;
+    if (!groups_ || (time_cursor_ && !start_time(shard))) {
+      ask_offsets({index}, Asking::kSingle, now);
+      continue;
+    }
+    std::vector<std::uint32_t>& together = by_group[shard.group()];
+    together.push_back(index);
+    if (together.size() == kBulkShardsMax) {
+      ask_offsets(std::exchange(together, {}), Asking::kBulk, now);
+    }
   }
+  for (auto& [group, together] : by_group) {
+    if (!together.empty()) ask_offsets(std::move(together), Asking::kBulk, now);
+  }
+  if (locating_.empty()) on_all_located(now);
 }
 
 bool TailReader::confirms_end(std::size_t shard) const {
@@ -230,45 +275,75 @@ bool TailReader::confirms_end(std::size_t shard) const {
   return ends_confirmed_ && !halted_.contains(shard);
 }
 
-void TailReader::ask_offsets(std::size_t shard, Moment now) {
-  const ShardKey key = shards_.at(shard)->key();
-  TailRequest request{.token = offsets_token(locate_round_, shard),
+void TailReader::ask_offsets(std::vector<std::uint32_t> shards, Asking asking, Moment now) {
+  const TailShard& first = shards_[shards.front()];
+  next_token_ = (next_token_ + 1) % kResolveToken;
+  TailRequest request{.token = next_token_,
                       .request = {},
-                      .shard = key,
+                      .shard = std::nullopt,
                       .retry = Retry::kIdempotent,
                       .deadline = now + options_.request_timeout};
-  wire::OffsetsRequest& body = *request.request.mutable_offsets();
-  body.set_stream(key.stream.value());
-  body.set_shard(key.shard.value());
-  if (locate_time_) {
-    body.set_at_us(*locate_time_);
+  wire::OffsetsRequest body;
+  if (const auto at = last_ ? last_->window_start() : start_time(first)) body.set_at_us(*at);
+  body.set_linearizable(confirms_end(first.index()));
+  if (asking == Asking::kSingle) {
+    request.shard = first.key();
+    body.set_stream(first.key().stream.value());
+    body.set_shard(first.key().shard.value());
+    *request.request.mutable_offsets() = std::move(body);
+  } else {
+    wire::BulkRequest& bulk = *request.request.mutable_bulk();
+    bulk.set_group(first.group().value());
+    *bulk.mutable_offsets() = std::move(body);
+    for (const std::uint32_t index : shards) {
+      wire::BulkShard& shard = *bulk.add_shards();
+      shard.set_stream(shards_[index].key().stream.value());
+      shard.set_shard(shards_[index].key().shard.value());
+    }
   }
-  body.set_linearizable(confirms_end(shard));
+  locating_.emplace(request.token, Locating{.shards = std::move(shards), .asking = asking});
   requests_.push_back(std::move(request));
 }
 
-void TailReader::on_offsets(std::size_t shard, const CallResult& result, Moment now) {
-  if (result.error && result.error->code() == Errc::kHalted && confirms_end(shard)) {
+void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Moment now) {
+  auto asked = locating_.extract(token);
+  if (asked.empty()) return;
+  auto& [shards, asking] = asked.mapped();
+  if (result.error && result.error->code() == Errc::kHalted && confirms_end(shards.front())) {
     // What can still be read there is served.
-    halted_.insert(shard);
-    ask_offsets(shard, now);
-    return;
+    halted_.insert(shards.begin(), shards.end());
+    return ask_offsets(std::move(shards), asking, now);
   }
-  if (result.error || !result.response.has_offsets()) {
+  const auto& results = result.response.bulk().results();
+  const bool complete = asking == Asking::kSingle ? result.response.has_offsets()
+                                                  : std::cmp_equal(results.size(), shards.size());
+  if (result.error || !complete) {
     fail(result.error.value_or(Error(Errc::kProtocol, "the answer to an offsets request is none")));
     return;
   }
-  const wire::OffsetsReply& reply = result.response.offsets();
-  bounds_.at(shard) = {.start = Offset(reply.start_offset()),
-                       .watermark = Offset(reply.watermark()),
-                       .at = Offset(reply.has_offset() ? reply.offset() : reply.watermark()),
-                       .closed = reply.closed_time_us()};
-  if (reply.has_watermark_after_us()) {
-    bounds_.at(shard).last_append = reply.watermark_after_us();
+  if (asking == Asking::kSingle) take_offsets(shards.front(), result.response.offsets());
+  auto index = shards.begin();
+  for (const wire::BulkResult& each : results) {
+    if (each.has_offsets()) {
+      take_offsets(*index, each.offsets());
+    } else {
+      // Another group has it, or had its older records; that group may confirm its end.
+      halted_.erase(*index);
+      ask_offsets({*index}, Asking::kSingle, now);
+    }
+    ++index;
   }
-  if (++located_ == shards_.size()) {
-    on_all_located(now);
-  }
+  if (locating_.empty()) on_all_located(now);
+}
+
+void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply) {
+  TailBounds& bounds = bounds_.at(shard);
+  bounds = {.start = Offset(reply.start_offset()),
+            .watermark = Offset(reply.watermark()),
+            .at = Offset(reply.has_offset() ? reply.offset() : reply.watermark()),
+            .closed = reply.closed_time_us()};
+  if (reply.has_watermark_after_us()) bounds.last_append = reply.watermark_after_us();
+  if (reply.has_offset_time_us()) bounds.at_time = reply.offset_time_us();
 }
 
 void TailReader::on_all_located(Moment now) {
@@ -276,7 +351,8 @@ void TailReader::on_all_located(Moment now) {
     search_last(now);
     return;
   }
-  if (cursor_) {
+  // A TimeCursor does not say which streams it belongs to.
+  if (cursor_ && !time_cursor_) {
     if (const auto checked = check_cursor(); !checked) {
       fail(checked.error());
       return;
@@ -290,7 +366,7 @@ void TailReader::on_all_located(Moment now) {
     if (above && !ends_confirmed_) {
       // A new leader may not know yet what the last one had committed.
       ends_confirmed_ = true;
-      locate(std::nullopt, now);
+      locate(now);
       return;
     }
     if (!start) {
@@ -302,14 +378,12 @@ void TailReader::on_all_located(Moment now) {
   begin_reading(starts, bounds_);
 }
 
-Result<void> TailReader::check_cursor() const {
+Result<void> TailReader::check_cursor() {
   CHECK(cursor_.has_value());
   for (const auto& [key, offset] : *cursor_) {
-    const bool known =
-        std::ranges::any_of(shards_, [&](const auto& shard) { return shard->key() == key; });
+    const bool known = shards_.find(key) != nullptr;
     // A tail narrowed to one shard may go on from a cursor of the whole stream.
-    const bool other_shard = std::ranges::any_of(
-        shards_, [&](const auto& shard) { return shard->key().stream == key.stream; });
+    const bool other_shard = shards_.contains(key.stream);
     if (!known && !(other_shard && options_.tail.shard)) {
       return lignum::fail(Errc::kNotFound,
                           "the cursor belongs to stream id " + std::to_string(key.stream.value()) +
@@ -336,25 +410,32 @@ Result<TailPlace> TailReader::start_of(std::size_t shard) const {
     case TailStart::Kind::kCursor:
       break;
   }
+  if (const auto since = start_time(shards_[shard])) {
+    // If the record before is deleted, it may have been appended after the cursor. Reading from
+    // offset 0 then reports all deleted records as a gap.
+    const bool may_lack = bounds.at == bounds.start && bounds.last_append >= since;
+    return TailPlace{.offset = may_lack ? Offset(0) : bounds.at};
+  }
   TailPlace wanted{.offset = start.offset};
   if (start.kind == TailStart::Kind::kCursor) {
     CHECK(cursor_.has_value());
-    const auto found = cursor_->find(shards_.at(shard)->key());
+    const auto found = cursor_->find(shards_[shard].key());
     wanted = found == cursor_->end() ? TailPlace{.offset = bounds.start} : found->second;
   }
-  const std::string place = "offset " + std::to_string(wanted.offset.value()) + " of " +
-                            shards_.at(shard)->stream() + "/" +
-                            std::to_string(shards_.at(shard)->key().shard.value());
+  const auto place = [&] {
+    return "offset " + std::to_string(wanted.offset.value()) + " of " + shards_[shard].stream() +
+           "/" + std::to_string(shards_[shard].key().shard.value());
+  };
   if (wanted.offset > bounds.watermark && !wanted.after) {
-    return lignum::fail(Errc::kOffsetOutOfRange,
-                        place + " lies above its end, " + std::to_string(bounds.watermark.value()));
+    return lignum::fail(Errc::kOffsetOutOfRange, place() + " lies above its end, " +
+                                                     std::to_string(bounds.watermark.value()));
   }
   // Where nothing is left to read no node compares.
   const bool other_end = wanted.offset == bounds.watermark && wanted.after && bounds.last_append &&
                          wanted.after != bounds.last_append;
   if (wanted.offset > bounds.watermark || other_end) {
     return lignum::fail(Errc::kOtherHistory,
-                        place +
+                        place() +
                             ": the log is another one than the cursor's, it was put back to an "
                             "earlier state since");
   }
@@ -363,14 +444,58 @@ Result<TailPlace> TailReader::start_of(std::size_t shard) const {
 
 void TailReader::begin_reading(const std::vector<TailPlace>& starts,
                                const std::vector<TailBounds>& ends) {
-  settings_.follow = options_.tail.follow;
+  // In a wide tail the watches wait, not the reads.
+  settings_.follow = options_.tail.follow && !groups_;
   for (std::size_t i = 0; i < shards_.size(); ++i) {
     const TailPlace end{.offset = ends.at(i).watermark, .after = ends.at(i).last_append};
     const bool at_end = starts.at(i).offset == end.offset && !starts.at(i).after;
-    shards_.at(i)->begin(at_end ? end : starts.at(i),
-                         options_.tail.follow ? std::nullopt : std::optional(end));
+    shards_[i].begin(at_end ? end : starts.at(i),
+                     options_.tail.follow ? std::nullopt : std::optional(end));
+    // With the time of its first record, a shard is not read before the merge needs it.
+    const std::optional<TimeUs>& first = ends.at(i).at_time;
+    if (groups_ && first && starts.at(i).offset == ends.at(i).at)
+      shards_[i].raise_bound(*first - 1);
   }
-  phase_ = Phase::kReading;
+  if (shards_.size() > options_.offset_cursor_shards_max) prepare_time_cursors(ends);
+  begin_merge(Phase::kReading);
+}
+
+void TailReader::begin_merge(Phase phase) {
+  phase_ = phase;
+  merge_.begin(settings_.until);
+  if (groups_) groups_->begin(phase == Phase::kReading && options_.tail.follow);
+}
+
+void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
+  constexpr TimeUs kNever = std::numeric_limits<TimeUs>::max();
+  const TailOptions& tail = options_.tail;
+  for (const TailShard& shard : shards_) {
+    const TimeUs closed = ends.at(shard.index()).closed;
+    TimeUs& most =
+        cursor_ranges_.try_emplace(shard.group(), CursorRange{.most = closed}).first->second.most;
+    most = std::min(most, closed);
+  }
+  for (auto& [group, range] : cursor_ranges_) {
+    if (tail.start.kind == TailStart::Kind::kLatest) range.least = range.most;
+    if (tail.start.kind == TailStart::Kind::kTime) range.least = tail.start.time - 1;
+    if (time_cursor_) range.least = time_cursor_->time_of(group);
+    if (last_) {
+      const TimeUs first = last_->first_time().value_or(tail.until.value_or(kNever));
+      range.least = std::min(range.most, first - 1);
+    }
+    range.least = std::max<TimeUs>(range.least, 0);
+    if (tail.follow) range.most = kNever - 1;
+  }
+  if (!cursor_) return;
+  for (const auto& [key, place] : *cursor_) {
+    const TailShard* const shard = shards_.find(key);
+    if (shard == nullptr) continue;
+    if (time_cursor_) {
+      ahead_.emplace(shard->index(), place.after.value_or(cursor_times_.at(shard->index()) + 1));
+    } else if (place.after) {
+      time_cursor_from_ = std::max(time_cursor_from_, *place.after);
+    }
+  }
 }
 
 void TailReader::search_last(Moment now) {
@@ -381,22 +506,22 @@ void TailReader::search_last(Moment now) {
     }
     newest = std::min(newest, options_.tail.until.value_or(newest));
     last_.emplace(options_.tail.start.count, bounds_, newest);
-    locate(last_->window_start(), now);
+    locate(now);
     return;
   }
   if (last_->on_window(bounds_) == LastSearch::Verdict::kAskAgain) {
-    locate(last_->window_start(), now);
+    locate(now);
     return;
   }
   for (std::size_t i = 0; i < shards_.size(); ++i) {
-    shards_.at(i)->begin({.offset = last_->scan_start(i)}, TailPlace{.offset = last_->end(i)});
+    shards_[i].begin({.offset = last_->scan_start(i)}, TailPlace{.offset = last_->end(i)});
   }
-  phase_ = Phase::kScanning;
+  begin_merge(Phase::kScanning);
 }
 
 void TailReader::scan(Moment now) {
   while (true) {
-    const MergeStep step = next_step(shards_, settings_.until);
+    const MergeStep step = next_step();
     if (step.kind == MergeStep::Kind::kBlocked) {
       return;
     }
@@ -405,6 +530,7 @@ void TailReader::scan(Moment now) {
     }
     if (step.kind == MergeStep::Kind::kGap) {
       step.shard->clear_gap();  // trimmed meanwhile: no longer among the last
+      refresh(*step.shard);
     } else if (const auto counted = count_batch(*step.shard); !counted) {
       fail(counted.error());
       return;
@@ -415,26 +541,23 @@ void TailReader::scan(Moment now) {
     std::vector<TailPlace> starts;
     starts.reserve(shards_.size());
     for (std::size_t i = 0; i < shards_.size(); ++i) {
-      starts.push_back({.offset = std::min(found->at(i), shards_.at(i)->resume_from().offset)});
+      starts.push_back({.offset = std::min(found->at(i), shards_[i].resume_from().offset)});
     }
     begin_reading(starts, last_->ends());
   } else {
-    locate(last_->window_start(), now);
+    locate(now);
   }
 }
 
 Result<void> TailReader::count_batch(TailShard& shard) {
   CHECK(last_.has_value());
-  const std::size_t index = static_cast<std::size_t>(
-      std::ranges::find(shards_, &shard, [](const auto& owned) { return owned.get(); }) -
-      shards_.begin());
   TRY(open(shard));
   while (current_) {
     TRY_ASSIGN(record, next_record(*current_));
     if (record == nullptr) {
       current_.reset();
     } else {
-      last_->on_record(index, record->offset);
+      last_->on_record(shard.index(), record->offset, current_->batch.append_time);
     }
   }
   return {};

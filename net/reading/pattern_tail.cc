@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail_cursor.h"
 #include "net/reading/pause.h"
 #include "net/reading/stream_choice.h"
 #include "raft/base/error.h"
@@ -80,6 +81,8 @@ Result<bool> PatternTail::look_for_changes() {
   if (*now == streams_) return false;
   tell_changes(*now);
   streams_ = std::move(*now);
+  std::string short_form = short_cursor();
+  time_cursor_ = net::is_time_cursor(short_form) ? std::move(short_form) : std::string();
   options_.start = start_after(cursor(), streams_);
   tail_.reset();
   return true;
@@ -111,6 +114,12 @@ Result<Tail::Item> PatternTail::next(std::chrono::milliseconds wait) {
 }
 
 std::string PatternTail::cursor() const { return tail_ ? tail_->cursor() : options_.start.cursor; }
+
+std::string PatternTail::short_cursor() const {
+  std::string text = tail_ ? tail_->short_cursor() : options_.start.cursor;
+  // A wide tail that was reopened at offsets returns these until its merge has passed them.
+  return text == options_.start.cursor && !time_cursor_.empty() ? time_cursor_ : text;
+}
 
 void PatternTail::stop() {
   stopped_ = true;

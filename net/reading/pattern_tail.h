@@ -36,6 +36,7 @@ class PatternTail final : public Tail {
   // kNotFound if a stream that was named itself, not by a pattern, is deleted.
   Result<Item> next(std::chrono::milliseconds wait) override;
   [[nodiscard]] std::string cursor() const override;
+  [[nodiscard]] std::string short_cursor() const override;
   void stop() override;
 
  private:
@@ -55,6 +56,8 @@ class PatternTail final : public Tail {
   // Of the streams as they were listed last.
   std::optional<Epoch> epoch_;
   std::chrono::steady_clock::time_point looked_at_;
+  // The short cursor when the tail was last closed, if that was a time cursor.
+  std::string time_cursor_;
   // Null while no stream is chosen.
   std::unique_ptr<Tail> tail_;
   bool stopped_ = false;

@@ -99,15 +99,25 @@ Result<void> choose_streams(Client& client, const std::vector<std::string>& name
   return {};
 }
 
+Result<TimeUs> first_creation(Client& client, const std::vector<std::string>& streams) {
+  TRY_ASSIGN(known, client.list_streams());
+  const std::set<std::string_view> wanted(streams.begin(), streams.end());
+  std::optional<TimeUs> oldest;
+  for (const StreamDescription& stream : known) {
+    if (wanted.contains(stream.name))
+      oldest = std::min(oldest.value_or(stream.created), stream.created);
+  }
+  return oldest.value_or(0);
+}
+
 TailStart start_after(const std::string& cursor, const ChosenStreams& streams) {
   if (cursor.empty()) return {.kind = TailStart::Kind::kEarliest};
   auto places = net::parse_cursor(cursor);
-  // The tail says what is wrong with a cursor.
+  // The tail continues after a time cursor itself, and says what is wrong with another one.
   if (!places) return {.kind = TailStart::Kind::kCursor, .cursor = cursor};
-  std::erase_if(*places, [&](const auto& place) {
-    return std::ranges::none_of(
-        streams, [&](const auto& stream) { return stream.second == place.first.stream; });
-  });
+  std::set<StreamId> ids;
+  for (const auto& [name, id] : streams) ids.insert(id);
+  std::erase_if(*places, [&](const auto& place) { return !ids.contains(place.first.stream); });
   if (places->empty()) return {.kind = TailStart::Kind::kEarliest};
   return {.kind = TailStart::Kind::kCursor, .cursor = net::format_cursor(*places)};
 }

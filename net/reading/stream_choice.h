@@ -42,6 +42,10 @@ using ChosenStreams = std::map<std::string, StreamId>;
 [[nodiscard]] Result<ChosenStreams> chosen_streams(Client& client,
                                                    const std::vector<std::string>& names);
 
+// Returns when the oldest of these streams was created; 0 if none of them exists.
+[[nodiscard]] Result<TimeUs> first_creation(Client& client,
+                                            const std::vector<std::string>& streams);
+
 // Returns the start of a tail of `streams` that continues after `cursor`, which may be empty. Other
 // streams in the cursor are left out. Streams that it does not name are read from their beginning.
 [[nodiscard]] TailStart start_after(const std::string& cursor, const ChosenStreams& streams);

@@ -34,6 +34,11 @@ inline constexpr std::uint32_t kMessageMagic = 0x4D4E474C;  // "LGNM"
 inline constexpr std::uint8_t kMessageVersion = 1;
 inline constexpr std::size_t kPrefixBytes = 20;
 
+// Limits for the shards of a BulkRequest and the ranges of a WatchRequest (net/proto/client.proto).
+// With them, requests and replies fit into a header.
+inline constexpr std::size_t kBulkShardsMax = 1024;
+inline constexpr std::size_t kWatchRangesMax = 256;
+
 struct MessageLimits {
   std::size_t header_bytes_max = std::size_t{256} << 10;
   // Size of prefix, header and payload together.

@@ -132,6 +132,7 @@ void DataGroup::start(Task settled) {
 void DataGroup::stop(Task done) {
   refuse_queue({.error = Error(Errc::kShuttingDown, "the node is shutting down")});
   reader_.stop();
+  changes_.stop();
   coordinator_.end();
   idle_work_.stop();
   retention_news_.tell();
@@ -454,6 +455,15 @@ void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> rep
       });
 }
 
+void DataGroup::when_confirmed(std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  if (replica_.leads_alone()) return reply(Done{});
+  replica_.confirm_read(deadline_monotonic_us, [this, reply = std::move(reply)](
+                                                   const Result<void>& confirmed) mutable {
+    if (confirmed) return reply(Done{});
+    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+  });
+}
+
 std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key) const {
   const Shard* shard = state_->find(key);
   if (shard == nullptr) return refuse(not_open(key));
@@ -531,13 +541,17 @@ void DataGroup::on_applied(const Entry& entry) {
     router_.appended().bytes += entry.payload.size();
     load_.add(entry);
   }
+  std::optional<ShardKey> changed;
+  if (entry.header.kind == EntryKind::kBatch) changed = entry.header.shard;
   if (entry.header.kind == EntryKind::kCommand) {
     if (const auto shard = shard_of_command(entry.payload.bytes())) {
       forget_below_start(*shard);
       reader_.on_bounds_changed(*shard);
       mover_.on_applied(*shard);
+      changed = shard;
     }
   }
+  changes_.on_applied(entry.header.append_time, changed);
   reader_.on_applied(entry);
   // The queue is drained by the timer, because the replica is in the middle of applying.
   if (has_queued()) replica_.wake_by(ports_.now().monotonic_us);
@@ -554,6 +568,7 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   load_.on_tick(now.monotonic_us);
   mover_.on_tick(now);
   if (const auto keeper_wants = members_.on_timer(now)) next = std::min(next, *keeper_wants);
+  if (const auto watches_want = changes_.on_timer(now)) next = std::min(next, *watches_want);
   if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
   if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);
   if (has_queued()) next = std::min(next, sweep_at_);

@@ -20,6 +20,7 @@
 #include "server/base/ports.h"
 #include "server/base/waiters.h"
 #include "server/consumers/coordinator.h"
+#include "server/group/change_feed.h"
 #include "server/group/group.h"
 #include "server/group/idle_work.h"
 #include "server/group/load_meter.h"
@@ -97,6 +98,14 @@ class DataGroup final : public Group {
   // Replies to the waiting reads of a shard that were called off (ReadRequest::called_off).
   void wake_reads(ShardKey shard) { reader_.wake(shard); }
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
+  // The same from the applied state, without a confirmation. `shard` is that of the request.
+  [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
+  // Replies when the applied state has everything that was committed before the call, on any node.
+  void when_confirmed(std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  // Becomes false when the group is destroyed. Read it on the lane.
+  [[nodiscard]] std::shared_ptr<const bool> alive() const { return lifetime_.flag(); }
+  // Tells readers which shards have changed.
+  [[nodiscard]] ChangeFeed& changes() { return changes_; }
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
   // Deletes the records below `before`. kOffsetOutOfRange if that is above the watermark.
   void trim(ShardKey shard, Offset before, std::int64_t deadline_monotonic_us,
@@ -161,7 +170,6 @@ class DataGroup final : public Group {
   void propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base);
   void refuse_when_applied(const Refused& refused, const AppendRequest& request,
                            Reply<AppendOutcome> reply);
-  [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
   // Sends `answer()` once it is certain that no other leader could answer differently (rule A3).
   template <class T>
   void refuse_when_confirmed(std::int64_t deadline_monotonic_us, std::function<Refusal()> answer,
@@ -191,6 +199,7 @@ class DataGroup final : public Group {
   ShardState* const state_;
   Admission admission_;
   ShardReader reader_;
+  ChangeFeed changes_{replica_, ports_, reader_};
   ShardMover mover_;
   LoadMeter load_;
   RetentionNews retention_news_;
@@ -210,6 +219,7 @@ class DataGroup final : public Group {
   bool disk_full_ = false;
   // forget_below_starts() must still be done after the start.
   bool starts_untold_ = true;
+  Lifetime lifetime_;
 };
 
 }  // namespace lignum::server

@@ -89,6 +89,7 @@ bool DataGroup::disk_full() const {
 void DataGroup::on_restored() {
   forget_below_starts();
   reader_.on_restored();
+  changes_.on_restored();
   mover_.on_restored();
 }
 

@@ -44,7 +44,7 @@ OpenWork Replica::open_work() const {
 
 OpenWork DataGroup::open_work() const {
   OpenWork work = replica_.open_work();
-  work.reads_parked = reader_.parked();
+  work.reads_parked = reader_.parked() + changes_.parked();
   work.appends_queued = queue_.size();
   for (const auto& [shard, appends] : held_) work.appends_queued += appends.size();
   work.queued_bytes = queued_bytes_;

@@ -144,11 +144,9 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
   const bool closed = request.close && replica_.closed_time() >= *request.close;
   const bool over = request.from < bounds.next || (request.called_off && *request.called_off);
   const bool waits = !closed && !over && request.deadline_monotonic_us > now.monotonic_us;
-  if (waits && !replica_.alone() && !replica_.admitting() &&
-      (request.close || !replica_.other_leader())) {
-    // Only a leader closes its time, and whoever hears of none hears of no record either.
-    reply(std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
-    return;
+  if (auto refusal = waits ? refuse_wait(request.close, now) : std::nullopt) {
+    if (refusal->error.code() == Errc::kSkew) refusal->bounds = bounds;
+    return reply(std::unexpected(*std::move(refusal)));
   }
   if (!waits || stopping_ || parked_count_ >= kParkedMax || buggify(Buggify::kServerParkFull)) {
     reply(ReadOutcome{.batches = {},
@@ -158,22 +156,24 @@ void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBound
                       .closed_time = bounds.closed_time(replica_.closed_time())});
     return;
   }
-  if (request.close && replica_.halted()) {
-    // Its time stands still.
-    reply(std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
-    return;
-  }
-  if (request.close && *request.close > latest_close(replica_, now)) {
-    reply(std::unexpected(Refusal{
-        .error = Error(Errc::kSkew,
-                       fmt::format("a closed time {} ms ahead of this node's clock was asked for, "
-                                   "later than every record that it knows of",
-                                   (*request.close - now.wall_us) / 1000)),
-        .bounds = bounds}));
-    return;
-  }
   park(request, std::move(reply));
   if (request.close) want_mark(*request.close);
+}
+
+std::optional<Refusal> ShardReader::refuse_wait(std::optional<TimeUs> close, const Now& now) const {
+  // Only a leader closes its time, and a replica without a leader receives no records.
+  const bool needs_leader =
+      !replica_.alone() && !replica_.admitting() && (close || !replica_.other_leader());
+  // The time of a halted replica stands still.
+  if (needs_leader || (close && replica_.halted())) {
+    return Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()};
+  }
+  if (!close || *close <= latest_close(replica_, now)) return std::nullopt;
+  return Refusal{
+      .error = Error(Errc::kSkew,
+                     fmt::format("a closed time {} ms ahead of this node's clock was asked for, "
+                                 "later than every record that it knows of",
+                                 (*close - now.wall_us) / 1000))};
 }
 
 bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bounds) const {

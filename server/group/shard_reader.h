@@ -66,6 +66,13 @@ class ShardReader {
   // Waits until this replica has applied everything committed before the call, then reads.
   void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
 
+  // Returns why a reader cannot wait here for records, or for the closed time `close`: kNotLeader,
+  // kHalted or kSkew. Empty if it can.
+  [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<TimeUs> close,
+                                                   const Now& now) const;
+  // Commits a mark that closes `time`, as soon as the rate of marks allows it.
+  void want_mark(TimeUs time);
+
   // Repeats all reads parked on `shard`. Those that must still wait are parked again.
   void wake(ShardKey shard);
   // An entry was applied.
@@ -114,7 +121,6 @@ class ShardReader {
   // Posts wake_ready(), unless it is posted already.
   void schedule_wake();
   void wake_ready();
-  void want_mark(TimeUs time);
   void try_mark(const Now& now);
 
   Replica& replica_;

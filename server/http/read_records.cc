@@ -98,18 +98,12 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since, Reco
 }
 
 Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordWish wish) {
-  TRY_ASSIGN(known, client.list_streams());
-  std::optional<TimeUs> oldest;
-  for (const StreamDescription& stream : known) {
-    if (std::ranges::find(wish.options.streams, stream.name) == wish.options.streams.end())
-      continue;
-    oldest = std::min(oldest.value_or(stream.created), stream.created);
-  }
+  TRY_ASSIGN(oldest, first_creation(client, wish.options.streams));
   ReverseTail::Range range;
   const TailStart& start = wish.options.start;
   if (start.kind == TailStart::Kind::kTime) range.since = start.time;
   if (start.kind == TailStart::Kind::kOffset) range.from = start.offset;
-  return std::make_unique<ReverseTail>(client, std::move(wish.options), range, oldest.value_or(0));
+  return std::make_unique<ReverseTail>(client, std::move(wish.options), range, oldest);
 }
 
 }  // namespace
@@ -212,7 +206,8 @@ void RecordSender::run() {
   exchange_.begin(options_.events ? "text/event-stream" : "application/x-ndjson");
   // The client knows at once that it is connected, and where to resume if it loses the connection
   // before the first record.
-  if (options_.events) exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.cursor()));
+  if (options_.events)
+    exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
   while (!enough() && exchange_.is_open()) {
     const auto item = tail_.next(piece_.empty() ? kIdleWait : std::chrono::milliseconds(0));
     if (!item) return fail_with(item.error());
@@ -225,10 +220,10 @@ void RecordSender::run() {
       rest(std::get<Tail::Idle>(*item));
     }
   }
-  flush(tail_.cursor());
+  flush(tail_.short_cursor());
   if (options_.cursor) {
     json::object line;
-    line["cursor"] = tail_.cursor();
+    line["cursor"] = tail_.short_cursor();
     exchange_.write(json::serialize(line) + "\n");
   }
   exchange_.end();
@@ -242,9 +237,17 @@ void RecordSender::take(const Gap& gap) {
 }
 
 std::string RecordSender::cursor_before(const Gap& gap) const {
-  auto positions = net::parse_cursor(tail_.cursor());
+  const std::string text = tail_.short_cursor();
+  const ShardKey shard{.stream = gap.stream_id, .shard = gap.shard};
+  if (net::is_time_cursor(text)) {
+    auto cursor = net::parse_time_cursor(text);
+    if (!cursor) return {};
+    cursor->positions[shard] = {.offset = gap.from};
+    return net::format_time_cursor(*cursor);
+  }
+  auto positions = net::parse_cursor(text);
   if (!positions) return {};
-  (*positions)[{.stream = gap.stream_id, .shard = gap.shard}] = {.offset = gap.from};
+  (*positions)[shard] = {.offset = gap.from};
   return net::format_cursor(*positions);
 }
 
@@ -253,7 +256,7 @@ void RecordSender::take(const ReadRecord& record) {
   piece_ += json::serialize(intake::json_record(record));
   piece_ += '\n';
   ++sent_;
-  if (piece_.size() >= kPieceBytes) flush(tail_.cursor());
+  if (piece_.size() >= kPieceBytes) flush(tail_.short_cursor());
 }
 
 void RecordSender::flush(std::string_view cursor) {
@@ -267,11 +270,12 @@ void RecordSender::flush(std::string_view cursor) {
 
 void RecordSender::tell(std::string_view event, std::string_view data) {
   if (!options_.events) return;
-  exchange_.write(fmt::format("event: {}\ndata: {}\nid: {}\n\n", event, data, tail_.cursor()));
+  exchange_.write(
+      fmt::format("event: {}\ndata: {}\nid: {}\n\n", event, data, tail_.short_cursor()));
 }
 
 void RecordSender::rest(const Tail::Idle& idle) {
-  flush(tail_.cursor());
+  flush(tail_.short_cursor());
   if (idle.stalled.has_value() != stalled_) {
     stalled_ = idle.stalled.has_value();
     json::object reason;
@@ -283,14 +287,14 @@ void RecordSender::rest(const Tail::Idle& idle) {
   if (!options_.events || now - signed_at_ < kSignEvery) return;
   signed_at_ = now;
   // An event without data only moves the cursor, past records that did not match.
-  exchange_.write(fmt::format(": idle\nid: {}\n\n", tail_.cursor()));
+  exchange_.write(fmt::format(": idle\nid: {}\n\n", tail_.short_cursor()));
 }
 
 // Lines end without the last chunk, so that the client knows that something is missing.
 void RecordSender::fail_with(const Error& error) {
   // A node that stops ends the connection, and the client connects to another one.
   if (!exchange_.is_open()) return exchange_.abort();
-  flush(tail_.cursor());
+  flush(tail_.short_cursor());
   const std::string body = reply_to(error).body;
   if (!options_.events) {
     exchange_.write(body);

@@ -34,8 +34,6 @@ namespace {
 
 namespace json = boost::json;
 
-// More would take too long: each is asked of the leaders of its shards.
-constexpr std::size_t kCountedMax = 200;
 constexpr std::size_t kBodyMax = std::size_t{64} << 10;
 
 json::object described(const StreamDescription& stream) {
@@ -120,13 +118,11 @@ Replied list_streams(const Backend& backend, Exchange& exchange) {
   TRY(request.check_parameters({"counters"}));
   TRY_ASSIGN(counters, request.flag("counters"));
   TRY_ASSIGN(streams, backend.client.visible_streams());
+  if (counters) backend.client.measure_streams(streams);
   json::array list;
   for (const StreamDescription& stream : streams) {
     json::object out = json_stream(stream);
-    if (counters && list.size() < kCountedMax) {
-      // It may have been deleted meanwhile.
-      if (const auto full = backend.client.describe_stream(stream.name)) add_counters(*full, out);
-    }
+    if (counters) add_counters(stream, out);
     list.push_back(std::move(out));
   }
   json::object out;

@@ -43,6 +43,7 @@ class UserTail final : public Tail {
     return tail_->next(wait);
   }
   [[nodiscard]] std::string cursor() const override { return tail_->cursor(); }
+  [[nodiscard]] std::string short_cursor() const override { return tail_->short_cursor(); }
   void stop() override { tail_->stop(); }
 
  private:

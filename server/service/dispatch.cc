@@ -42,6 +42,10 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kOffsets:
     case Body::kTrim:
       return serve_in_sections(router, std::move(call), std::move(respond));
+    case Body::kBulk:
+      return serve_bulk(context, std::move(call), std::move(respond));
+    case Body::kWatch:
+      return serve_watch(context, call, std::move(respond));
     case Body::kCreateStream:
       return serve_create_stream(router, call, std::move(respond));
     case Body::kListStreams:
@@ -100,7 +104,7 @@ void add_leader_address(const ServiceContext& context, Answer& answer) {
 // Replies to these tell what is in a stream.
 bool tells_content(const wire::Request& request) {
   return request.has_read() || request.has_offsets() || request.has_describe_stream() ||
-         request.has_read_group();
+         request.has_read_group() || request.has_watch();
 }
 
 // If the users change while a request is served, its caller is checked again before the reply
@@ -132,7 +136,7 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
 void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
   if (auto refused = refuse_by_rate(context, call)) return (*back)(*std::move(refused));
   std::optional<Caller> reader;
-  if (call.request.has_read()) reader = call.caller;
+  if (call.request.has_read() || call.request.bulk().has_read()) reader = call.caller;
   try {
     serve(context, std::move(call), [&context, back, reader = std::move(reader)](Answer answer) {
       add_leader_address(context, answer);

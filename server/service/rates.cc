@@ -36,7 +36,8 @@ std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller, Fl
 
 std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& call) {
   const bool writes = call.request.has_append();
-  if (call.from_kafka || (!writes && !call.request.has_read())) return std::nullopt;
+  const bool reads = call.request.has_read() || call.request.bulk().has_read();
+  if (call.from_kafka || (!writes && !reads)) return std::nullopt;
   const std::int64_t wait_us = admit_bytes(
       context, call.caller, writes ? Flow::kWrite : Flow::kRead, writes ? call.payload.size() : 0);
   if (wait_us == 0) return std::nullopt;

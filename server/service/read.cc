@@ -1,3 +1,4 @@
+#include "server/service/read.h"
 
 #include <algorithm>
 #include <cstdint>
@@ -105,9 +106,47 @@ void add_counts(const RecordCounter& counter, Answer& answer) {
   answer.payload.push_back(std::move(message));
 }
 
+// A read for a group. It does not wait until the caller sets its deadlines.
+struct PreparedRead {
+  ReadRequest request;
+  // Null unless the request counts.
+  std::shared_ptr<RecordCounter> counter;
+};
+
+PreparedRead prepare_read(const wire::ReadRequest& wanted,
+                          const std::optional<query::Query>& query) {
+  PreparedRead read{
+      .request = {
+          .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
+          .from = Offset(wanted.from_offset()),
+          .bytes_max = wanted.bytes_max(),
+          .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask()}};
+  if (wanted.has_after_us()) read.request.after = wanted.after_us();
+  if (!query) return read;
+  read.request.judge = read.counter = counter_for(wanted, *query);
+  if (read.counter == nullptr) read.request.judge = std::make_shared<RecordFilter>(*query);
+  return read;
+}
+
+void run_read(DataGroup& group, const PreparedRead& read, Respond respond) {
+  group.read(read.request, [counter = read.counter, respond = std::move(respond)](
+                               std::expected<ReadOutcome, Refusal> outcome) mutable {
+    if (!outcome) return respond(failure(outcome.error()));
+    Answer answer = encode(std::move(*outcome));
+    if (counter) add_counts(*counter, answer);
+    respond(std::move(answer));
+  });
+}
+
 Answer encode(const OffsetsOutcome& outcome, TimeUs now) {
   Answer answer;
-  wire::OffsetsReply& reply = *answer.response.mutable_offsets();
+  encode_offsets(outcome, now, *answer.response.mutable_offsets());
+  return answer;
+}
+
+}  // namespace
+
+void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsReply& reply) {
   reply.set_start_offset(outcome.bounds.start.value());
   reply.set_watermark(outcome.bounds.next.value());
   if (outcome.offset) reply.set_offset(outcome.offset->value());
@@ -117,44 +156,32 @@ Answer encode(const OffsetsOutcome& outcome, TimeUs now) {
   reply.set_now_us(now);
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
-  return answer;
 }
 
-}  // namespace
+std::optional<query::Query> query_of(const wire::ReadRequest& wanted) {
+  if (wanted.query().empty() && !wanted.has_count() && !wanted.has_count_more())
+    return std::nullopt;
+  auto query = query::Query::parse(wanted.query());
+  return query ? std::optional(*std::move(query)) : std::nullopt;
+}
+
+void read_now(DataGroup& group, const wire::ReadRequest& wanted,
+              const std::optional<query::Query>& query, Respond respond) {
+  run_read(group, prepare_read(wanted, query), std::move(respond));
+}
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
                 std::int64_t deadline_monotonic_us, Respond respond) {
-  const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
+  PreparedRead read = prepare_read(wanted, query_of(wanted));
   const std::int64_t waits_until =
       router.now().monotonic_us + std::int64_t{wanted.wait_ms()} * 1000;
-  std::shared_ptr<RecordCounter> counter;
-  std::shared_ptr<storage::BatchJudge> judge;
-  // A query that this version does not understand is left to the client, which applies it anyway.
-  if (!wanted.query().empty() || wanted.has_count() || wanted.has_count_more()) {
-    if (const auto query = query::Query::parse(wanted.query())) {
-      judge = counter = counter_for(wanted, *query);
-      if (judge == nullptr) judge = std::make_shared<RecordFilter>(*query);
-    }
-  }
-  ReadRequest request{.shard = shard,
-                      .from = Offset(wanted.from_offset()),
-                      .bytes_max = wanted.bytes_max(),
-                      .deadline_monotonic_us = std::min(waits_until, deadline_monotonic_us),
-                      .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask(),
-                      .judge = std::move(judge),
-                      .close = std::nullopt,
-                      .linearizable = wanted.linearizable(),
-                      .confirm_by_monotonic_us = deadline_monotonic_us};
-  if (wanted.has_close_us()) request.close = wanted.close_us();
-  if (wanted.has_after_us()) request.after = wanted.after_us();
+  read.request.deadline_monotonic_us = std::min(waits_until, deadline_monotonic_us);
+  read.request.linearizable = wanted.linearizable();
+  read.request.confirm_by_monotonic_us = deadline_monotonic_us;
+  if (wanted.has_close_us()) read.request.close = wanted.close_us();
   auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(group, [request, counter, back](DataGroup& data_group) {
-    data_group.read(request, [counter, back](std::expected<ReadOutcome, Refusal> outcome) {
-      if (!outcome) return (*back)(failure(outcome.error()));
-      Answer answer = encode(std::move(*outcome));
-      if (counter) add_counts(*counter, answer);
-      (*back)(std::move(answer));
-    });
+  const auto sent = router.on_group(group, [read = std::move(read), back](DataGroup& data_group) {
+    run_read(data_group, read, std::move(*back));
   });
   if (!sent) (*back)(failure(sent.error()));
 }

@@ -74,6 +74,8 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
     case Body::kStat:
     case Body::kInitProducer:
     // These leave out what the user has no right to.
+    case Body::kBulk:
+    case Body::kWatch:
     case Body::kListStreams:
     case Body::kResolve:
       return Need{.right = Right::kLogin};
@@ -143,7 +145,8 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
   auto need = need_of(request, *table);
   // Without users, the inner clients of nodes may have no token.
   if (request.has_section() && !users->empty()) need = Need{.right = Right::kToken};
-  TRY(check_started(router, policy, caller, need ? need->right : Right::kAnyRight));
+  const bool of_streams = !need || request.has_bulk() || request.has_watch();
+  TRY(check_started(router, policy, caller, of_streams ? Right::kAnyRight : need->right));
   const auto& names = request.resolve().names();
   for (int i = 0; i < std::min(names.size(), kResolveNamesMax); ++i) {
     TRY(check_access(*users, policy, caller, Right::kAnyRight, names[i]));

@@ -31,7 +31,7 @@ namespace {
 constexpr std::int64_t kLocalUs = 1'000'000;
 constexpr std::int64_t kRelayUs = 5'000'000;
 // The client must hear which group is silent before it gives up, or it would blame this node.
-constexpr std::int64_t kBeforeDeadlineUs = 100'000;
+constexpr std::int64_t kRelayMarginUs = 100'000;
 
 template <class Body>
 ShardKey key_of(const Body& body) {
@@ -71,7 +71,7 @@ Answer answer_of(net::CallResult result, GroupId group) {
                       fmt::format("group {}, which has records of this shard, does not answer: {}",
                                   group.value(), result.error->message())));
     // A last attempt without time would blame the wrong group.
-    silent.response.mutable_failure()->set_retry_ms(2 * kBeforeDeadlineUs / 1000);
+    silent.response.mutable_failure()->set_retry_ms(2 * kRelayMarginUs / 1000);
     return silent;
   }
   Answer answer{.response = std::move(result.response), .payload = {}};
@@ -142,7 +142,7 @@ class Walk : public std::enable_shared_from_this<Walk> {
     call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
       then(answer_of(std::move(result), group));
     };
-    const std::int64_t left = deadline_ - kBeforeDeadlineUs - router_.now().monotonic_us;
+    const std::int64_t left = deadline_ - kRelayMarginUs - router_.now().monotonic_us;
     router_.ask(std::move(call), std::clamp<std::int64_t>(left, 1, kRelayUs));
   }
 

@@ -32,6 +32,12 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
                    std::int64_t deadline_monotonic_us, Respond respond);
 
+// The services for readers of many shards of one group (bulk.cc). Both leave out the streams that
+// the caller has no right to.
+
+void serve_bulk(const ServiceContext& context, Call call, Respond respond);
+void serve_watch(const ServiceContext& context, const Call& call, Respond respond);
+
 // Reads a whole group for a backup (server/group/group_reader.h).
 void serve_read_group(const Router& router, const NodeFacts& facts, const Call& call,
                       Respond respond);

@@ -107,6 +107,7 @@ class BusyClient final : public Client {
   }
   Result<std::vector<StreamDescription>> list_streams() override { return none(); }
   Result<StreamDescription> describe_sections(std::string_view /*name*/) override { return none(); }
+  void measure_streams(std::span<StreamDescription> /*streams*/) override {}
   Result<StreamDescription> describe_stream(std::string_view /*name*/) override { return none(); }
   Result<Offset> trim(std::string_view /*stream*/, ShardNumber /*shard*/,
                       Offset /*before*/) override {

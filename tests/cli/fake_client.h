@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -73,6 +74,8 @@ class FakeClient final : public Client {
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;
   Result<std::vector<StreamDescription>> list_streams() override;
   Result<StreamDescription> describe_stream(std::string_view name) override;
+  // list_streams() has returned the sizes already.
+  void measure_streams(std::span<StreamDescription> /*listed*/) override {}
   Result<StreamDescription> describe_sections(std::string_view name) override {
     return describe_stream(name);
   }

@@ -34,9 +34,20 @@ void ModelCluster::remove(const std::string& name) {
     if (item.second.name != name) {
       return false;
     }
-    std::erase_if(shards_, [&](const auto& shard) { return shard.first.stream == item.first; });
+    std::erase_if(shards_, [&](const auto& shard) {
+      if (shard.first.stream != item.first) return false;
+      left_[shard.second.group][shard.first] = stamp(shard.second.group);
+      return true;
+    });
     return true;
   });
+}
+
+void ModelCluster::move(StreamId stream, std::uint32_t number, GroupId to) {
+  const GroupId from = std::exchange(shard(stream, number).group, to);
+  const TimeUs sealed = stamp(from);
+  left_[from][{.stream = stream, .shard = ShardNumber(number)}] = sealed;
+  closed_[to] = std::max(stamp(to), sealed + 1);
 }
 
 TimeUs ModelCluster::stamp(GroupId group) {
@@ -120,6 +131,8 @@ std::optional<ModelCluster::Answer> ModelCluster::handle(const wire::Request& re
   if (request.has_describe_stream()) {
     return describe(request);
   }
+  if (request.has_bulk()) return bulk(request);
+  if (request.has_watch()) return watch(request);
   const auto place = [](const auto& body) {
     return ShardKey{.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
   };
@@ -304,11 +317,92 @@ wire::Response ModelCluster::offsets(Shard& shard, const wire::Request& request)
       if (batch.append_time >= request.offsets().at_us() &&
           batch.base + batch.count > shard.start) {
         reply.set_offset(std::max(batch.base, shard.start).value());
+        reply.set_offset_time_us(batch.append_time);
         break;
       }
     }
   }
   return response;
+}
+
+ModelCluster::Answer ModelCluster::bulk(const wire::Request& request) {
+  const wire::BulkRequest& body = request.bulk();
+  Answer answer;
+  answer.response.set_id(request.id());
+  wire::BulkReply& reply = *answer.response.mutable_bulk();
+  reply.set_closed_time_us(closed_[GroupId(body.group())]);
+  reply.set_access_version(access_version_);
+  std::vector<std::byte> bytes;
+  for (const wire::BulkShard& wanted : body.shards()) {
+    wire::BulkResult& result = *reply.add_results();
+    const auto found =
+        shards_.find({.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())});
+    if (found == shards_.end()) continue;
+    Shard& shard = found->second;
+    if (shard.group.value() != body.group()) {
+      result.set_group(shard.group.value());
+    } else if (body.has_read()) {
+      bulk_read(body, wanted, shard, result, bytes);
+    } else {
+      wire::Request single;
+      *single.mutable_offsets() = body.offsets();
+      *result.mutable_offsets() = offsets(shard, single).offsets();
+    }
+  }
+  answer.payload = Payload(std::move(bytes));
+  return answer;
+}
+
+void ModelCluster::bulk_read(const wire::BulkRequest& request, const wire::BulkShard& wanted,
+                             Shard& shard, wire::BulkResult& result,
+                             std::vector<std::byte>& bytes) {
+  wire::Request single;
+  *single.mutable_read() = request.read();
+  single.mutable_read()->set_from_offset(wanted.from_offset());
+  if (wanted.has_after_us()) single.mutable_read()->set_after_us(wanted.after_us());
+  const std::optional<Answer> answer = read(shard, single);
+  if (!answer || answer->response.has_failure()) return;
+  Offset next(wanted.from_offset());
+  if (next == shard.next) return result.set_unchanged(true);
+  if (bytes.size() >= request.bytes_max()) {
+    result.set_postponed(true);
+  } else {
+    *result.mutable_read() = answer->response.read();
+    bytes.insert(bytes.end(), answer->payload.bytes().begin(), answer->payload.bytes().end());
+    next = Offset(result.read().next_offset());
+  }
+  if (const auto time = time_before(shard, next.next())) result.set_next_time_us(*time);
+}
+
+std::optional<ModelCluster::Answer> ModelCluster::watch(const wire::Request& request) {
+  const wire::WatchRequest& body = request.watch();
+  const GroupId group(body.group());
+  if (body.has_close_us() && closed_[group] < body.close_us()) {
+    if (body.close_us() > wall_ + 500'000) return failure(request, Errc::kSkew);
+    closed_[group] = body.close_us();  // a mark
+  }
+  Answer answer;
+  answer.response.set_id(request.id());
+  wire::WatchReply& reply = *answer.response.mutable_watch();
+  reply.set_closed_time_us(closed_[group]);
+  reply.set_access_version(access_version_);
+  const auto report = [&](ShardKey key, TimeUs time) {
+    const auto& edges = body.stream_ranges();
+    const auto below = std::ranges::upper_bound(edges, key.stream.value()) - edges.begin();
+    if (time <= body.since_us() || below % 2 == 0) return;
+    wire::BulkShard& changed = *reply.add_changed();
+    changed.set_stream(key.stream.value());
+    changed.set_shard(key.shard.value());
+  };
+  for (const auto& [key, shard] : shards_) {
+    if (shard.group == group && !shard.batches.empty()) {
+      report(key, shard.batches.back().append_time);
+    }
+  }
+  for (const auto& [key, time] : left_[group]) report(key, time);
+  const bool waits = reply.changed().empty() && body.wait_ms() > 0 && !body.has_close_us() &&
+                     body.access_version() == access_version_;
+  return waits ? std::nullopt : std::optional(std::move(answer));
 }
 
 void ModelCluster::trim(StreamId stream, std::uint32_t number, Offset before) {

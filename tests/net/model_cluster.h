@@ -77,6 +77,11 @@ class ModelCluster {
   void trim(StreamId stream, std::uint32_t number, Offset before);
   void evict(StreamId stream, std::uint32_t number);
 
+  // The shard continues in another group, with all its records.
+  void move(StreamId stream, std::uint32_t number, GroupId to);
+  // All watches get a reset, as after a restart of the nodes.
+  void reset_watches() { ++access_version_; }
+
   // Every record value of a shard, in order.
   [[nodiscard]] std::vector<std::string> values(StreamId stream, std::uint32_t number);
 
@@ -96,6 +101,10 @@ class ModelCluster {
   [[nodiscard]] static std::optional<TimeUs> time_before(const Shard& shard, Offset offset);
   std::optional<Answer> read(Shard& shard, const wire::Request& request);
   wire::Response offsets(Shard& shard, const wire::Request& request);
+  Answer bulk(const wire::Request& request);
+  void bulk_read(const wire::BulkRequest& request, const wire::BulkShard& wanted, Shard& shard,
+                 wire::BulkResult& result, std::vector<std::byte>& bytes);
+  std::optional<Answer> watch(const wire::Request& request);
   void describe(StreamId id, wire::StreamInfo& info);
   Answer describe(const wire::Request& request);
   void resolve(const wire::ResolveRequest& request, wire::ResolveReply& reply);
@@ -105,6 +114,9 @@ class ModelCluster {
   std::map<StreamId, Stream> streams_;
   std::map<ShardKey, Shard> shards_;
   std::map<GroupId, TimeUs> closed_;
+  // When shards were deleted from a group or moved away.
+  std::map<GroupId, std::map<ShardKey, TimeUs>> left_;
+  std::uint32_t access_version_ = 0;
   TimeUs wall_ = 1'000'000;
   int page_ = 1'000'000;
   std::uint64_t next_stream_ = 1;

@@ -129,7 +129,8 @@ bool SimWorld::disturb(ClientCore::ConnectionId connection, std::uint64_t genera
                        const wire::Request& request, const Payload& payload) {
   static constexpr std::array kPassing = {Errc::kOverloaded, Errc::kNotLeader, Errc::kUnavailable,
                                           Errc::kNoSpace, Errc::kTimeout};
-  const bool data = request.has_append() || request.has_read() || request.has_offsets();
+  const bool data = request.has_append() || request.has_read() || request.has_offsets() ||
+                    request.has_bulk() || request.has_watch();
   if (data && chance(faults.refuse)) {
     answer(connection, generation,
            ModelCluster::failure(request, kPassing.at(draw(kPassing.size()))));
@@ -151,7 +152,7 @@ void SimWorld::park(ClientCore::ConnectionId connection, std::uint64_t generatio
                     const wire::Request& request) {
   parked_.push_back({.connection = connection, .generation = generation, .request = request});
   // A poll ends when its wait has passed.
-  at(now_ + request.read().wait_ms() * kMillisecond,
+  at(now_ + (request.read().wait_ms() + request.watch().wait_ms()) * kMillisecond,
      [this, connection, generation, id = request.id()] {
        std::vector<Parked> due;
        std::erase_if(parked_, [&](const Parked& parked) {
@@ -161,7 +162,8 @@ void SimWorld::park(ClientCore::ConnectionId connection, std::uint64_t generatio
          return mine;
        });
        for (Parked& parked : due) {
-         parked.request.mutable_read()->set_wait_ms(0);
+         if (parked.request.has_read()) parked.request.mutable_read()->set_wait_ms(0);
+         if (parked.request.has_watch()) parked.request.mutable_watch()->set_wait_ms(0);
          if (auto late = cluster.handle(parked.request, {})) answer(connection, generation, *late);
        }
      });
@@ -175,7 +177,7 @@ void SimWorld::serve(ClientCore::ConnectionId connection, std::uint64_t generati
     park(connection, generation, request);
     return;
   }
-  if (request.has_append() || (request.has_read() && request.read().has_close_us())) {
+  if (request.has_append() || request.read().has_close_us() || request.watch().has_close_us()) {
     cluster_changed();
   }
   answer(connection, generation, *answered);

@@ -80,7 +80,7 @@ Found search(const Logs& logs, std::uint64_t count, const Passes& passes = every
          merged(logs, [&](std::size_t shard) { return last.scan_start(shard).value(); })) {
       ++found.scanned;
       if (passes(place.shard, place.offset)) {
-        last.on_record(place.shard, Offset(place.offset));
+        last.on_record(place.shard, Offset(place.offset), 0);
       }
     }
     if (auto starts = last.on_scanned()) {

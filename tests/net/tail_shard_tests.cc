@@ -11,6 +11,7 @@
 
 #include "net/client/call.h"
 #include "net/client/tail_cursor.h"
+#include "net/client/tail_groups.h"
 #include "net/client/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"
@@ -101,6 +102,26 @@ TEST(TailShardTest, APlaceAtTheEndHasTheTimeOfTheRecordBeforeTheEnd) {
     EXPECT_EQ(shard.place().after, after);
   }
   EXPECT_EQ(shard.place(), end);
+}
+
+TEST(TailGroupsTest, RangesCoverAllIdsAndKeepTheLargestGaps) {
+  using ::testing::ElementsAre;
+  EXPECT_THAT(covering_ranges({9, 1, 2, 50, 5}, 9), ElementsAre(1, 3, 5, 6, 9, 10, 50, 51));
+  EXPECT_THAT(covering_ranges({9, 1, 2, 50, 5}, 2), ElementsAre(1, 10, 50, 51));
+  EXPECT_THAT(covering_ranges({9, 1, 2, 50, 5}, 1), ElementsAre(1, 51));
+}
+
+TEST(TailCursorTest, TimeCursorSurvivesItsTextAndDamageIsRefused) {
+  const TimeCursor cursor{.time = 17,
+                          .groups = {{GroupId(2), 19}},
+                          .positions = {{kShard, {.offset = Offset(4), .after = 18}}}};
+  EXPECT_EQ(format_time_cursor(cursor), "t1:17,2=19/v2:1:0=4@18");
+  EXPECT_EQ(*parse_time_cursor("t1:17,2=19/v2:1:0=4@18"), cursor);
+  EXPECT_EQ(*parse_time_cursor("t1:0"), TimeCursor());
+  for (const char* const bad : {"t1:", "t1:x", "t1:-1", "t1:9223372036854775807", "t1:1,", "t1:1,2",
+                                "t1:1,2=3,2=4", "t1:1/", "t1:1/t1:1", "t1:1/v2:7"}) {
+    EXPECT_FALSE(parse_time_cursor(bad)) << bad;
+  }
 }
 
 TEST(TailCursorTest, TextAndBack) {

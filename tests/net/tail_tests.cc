@@ -55,6 +55,22 @@ std::vector<std::byte> batch_of(const std::vector<std::pair<std::string, std::op
   return *builder.build(std::nullopt, codec);
 }
 
+// Every test runs with requests for each shard, and with requests for each group.
+enum class Width : std::uint8_t { kNarrow, kWide };
+using TailTest = ::testing::TestWithParam<Width>;
+INSTANTIATE_TEST_SUITE_P(Widths, TailTest, ::testing::Values(Width::kNarrow, Width::kWide),
+                         [](const auto& width) {
+                           return width.param == Width::kNarrow ? "Narrow" : "Wide";
+                         });
+
+bool reads(const wire::Request& request) {
+  return request.has_read() || request.bulk().has_read() || request.has_watch();
+}
+
+const wire::OffsetsRequest& offsets_of(const wire::Request& request) {
+  return request.has_bulk() ? request.bulk().offsets() : request.offsets();
+}
+
 // A world with two streams, and one tail at a time over it.
 class TailWorld {
  public:
@@ -103,11 +119,13 @@ class TailWorld {
     ended = false;
     error.reset();
     ++opened_;
-    tail = std::make_unique<TailReader>(
-        TailReader::Options{.tail = std::move(options),
-                            .request_timeout = request_timeout,
-                            .backoff = {.first = 5 * kMillisecond, .most = 50 * kMillisecond},
-                            .seed = 1});
+    tail = std::make_unique<TailReader>(TailReader::Options{
+        .tail = std::move(options),
+        .request_timeout = request_timeout,
+        .backoff = {.first = 5 * kMillisecond, .most = 50 * kMillisecond},
+        .seed = 1,
+        .narrow_shards_max = TailTest::GetParam() == Width::kNarrow ? SIZE_MAX : 0,
+        .offset_cursor_shards_max = 0});
     stalled_at_ = kMomentMax;
   }
 
@@ -180,7 +198,7 @@ class TailWorld {
     drain();
     tail->turn(world.now());
     for (TailRequest& request : tail->take_requests()) {
-      if (halted && request.request.offsets().linearizable()) {
+      if (halted && offsets_of(request.request).linearizable()) {
         world.at(world.now(), [this, token = request.token] {
           CallResult refused;
           refused.error = Error(Errc::kHalted, "damaged");
@@ -258,7 +276,7 @@ SimFaults bad_network(int seed) {
           .delay_max = seed % 5 == 0 ? 200 * kMillisecond : 3 * kMillisecond};
 }
 
-TEST(TailTest, EverythingInOneOrderWhateverTheTimings) {
+TEST_P(TailTest, EverythingInOneOrderWhateverTheTimings) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -270,7 +288,7 @@ TEST(TailTest, EverythingInOneOrderWhateverTheTimings) {
   }
 }
 
-TEST(TailTest, FollowsLiveAppendsInOneOrder) {
+TEST_P(TailTest, FollowsLiveAppendsInOneOrder) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -290,7 +308,7 @@ TEST(TailTest, FollowsLiveAppendsInOneOrder) {
   }
 }
 
-TEST(TailTest, CursorGoesOnWhereItStopped) {
+TEST_P(TailTest, CursorGoesOnWhereItStopped) {
   for (int seed = 1; seed <= seeds() / 3; ++seed) {
     TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
     world.fill(60, 5);
@@ -311,7 +329,7 @@ TEST(TailTest, CursorGoesOnWhereItStopped) {
   }
 }
 
-TEST(TailTest, LastRecordsOfTheMergedOrderAfterTheFilter) {
+TEST_P(TailTest, LastRecordsOfTheMergedOrderAfterTheFilter) {
   for (int seed = 1; seed <= seeds() / 3; ++seed) {
     SCOPED_TRACE(seed);
     TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -327,7 +345,7 @@ TEST(TailTest, LastRecordsOfTheMergedOrderAfterTheFilter) {
   }
 }
 
-TEST(TailTest, LevelFilterKeepsTheOrder) {
+TEST_P(TailTest, LevelFilterKeepsTheOrder) {
   TailWorld world(3);
   world.fill(100, 3);
   TailOptions options = from(TailStart::Kind::kEarliest);
@@ -335,7 +353,7 @@ TEST(TailTest, LevelFilterKeepsTheOrder) {
   EXPECT_EQ(world.read_all(options), world.expected(options.level_mask));
 }
 
-TEST(TailTest, TimesCutTheMergedOrder) {
+TEST_P(TailTest, TimesCutTheMergedOrder) {
   TailWorld world(3);
   for (int i = 0; i < 10; ++i) {
     world.world.cluster.set_wall(1'000'000'000 + i * 1000);
@@ -352,7 +370,7 @@ TEST(TailTest, TimesCutTheMergedOrder) {
   EXPECT_THAT(world.read_all(rest), ElementsAre("7", "8", "9"));
 }
 
-TEST(TailTest, TheCursorOfTheLastBeforeATimeGoesOnThereInEveryShard) {
+TEST_P(TailTest, TheCursorOfTheLastBeforeATimeGoesOnThereInEveryShard) {
   TailWorld world(3);
   for (int i = 0; i < 10; ++i) {
     world.world.cluster.set_wall(1'000'000'000 + i * 1000);
@@ -367,7 +385,7 @@ TEST(TailTest, TheCursorOfTheLastBeforeATimeGoesOnThereInEveryShard) {
   EXPECT_THAT(world.read_all(rest), ElementsAre("7", "8", "9"));
 }
 
-TEST(TailTest, FollowUntilEndsOnIdleGroupsToo) {
+TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
   TailWorld world(3);
   world.append(world.app, 0, "a");
   TailOptions options = from(TailStart::Kind::kEarliest);
@@ -376,7 +394,7 @@ TEST(TailTest, FollowUntilEndsOnIdleGroupsToo) {
   EXPECT_THAT(world.read_all(options), ElementsAre("a"));
 }
 
-TEST(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
+TEST_P(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
   TailWorld world(3);
   world.append(world.app, 0, "a");
   world.open(from(TailStart::Kind::kEarliest));
@@ -389,14 +407,15 @@ TEST(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
 }
 
 // A new leader may not know yet all that was acknowledged.
-TEST(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
+TEST_P(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
   TailWorld world(3);
   world.append(world.app, 0, "a");
   int confirmed = 0;
   int unconfirmed = 0;
   world.world.swallows = [&](const wire::Request& request) {
-    if (request.has_offsets()) {
-      ++(request.offsets().linearizable() ? confirmed : unconfirmed);
+    if (request.has_offsets() || request.bulk().has_offsets()) {
+      (offsets_of(request).linearizable() ? confirmed : unconfirmed) +=
+          std::max(1, request.bulk().shards_size());
     }
     return false;
   };
@@ -416,7 +435,7 @@ TEST(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
   EXPECT_EQ(unconfirmed, 10);
 }
 
-TEST(TailTest, LatestShowsOnlyWhatComes) {
+TEST_P(TailTest, LatestShowsOnlyWhatComes) {
   TailWorld world(3);
   world.append(world.app, 0, "old");
   TailOptions options = from(TailStart::Kind::kLatest);
@@ -427,7 +446,7 @@ TEST(TailTest, LatestShowsOnlyWhatComes) {
   EXPECT_THAT(world.lines, ElementsAre("new"));
 }
 
-TEST(TailTest, IdleGroupsAreAskedToCloseTheTime) {
+TEST_P(TailTest, IdleGroupsAreAskedToCloseTheTime) {
   TailWorld world(3);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
@@ -439,7 +458,7 @@ TEST(TailTest, IdleGroupsAreAskedToCloseTheTime) {
   EXPECT_LT(world.world.now() - start, 2 * kSecond);
 }
 
-TEST(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
+TEST_P(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
   TailWorld world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
@@ -461,7 +480,7 @@ TEST(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
   EXPECT_EQ(world.gaps.front().to, Offset(4));
 }
 
-TEST(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
+TEST_P(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
   TailWorld world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
@@ -485,7 +504,7 @@ TEST(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
   EXPECT_EQ(world.gaps.front().to, Offset(4));
 }
 
-TEST(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
+TEST_P(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
   TailWorld world(3);
   for (int i = 0; i < 6; ++i) {
     world.append(world.app, 1, std::to_string(i));
@@ -499,7 +518,7 @@ TEST(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
   EXPECT_THAT(world.error->message(), HasSubstr("left out"));
 }
 
-TEST(TailTest, DeletedStreamEndsTheTail) {
+TEST_P(TailTest, DeletedStreamEndsTheTail) {
   TailWorld world(3);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.follow = true;
@@ -528,7 +547,7 @@ TailOptions thrifty(TailStart::Kind kind) {
   return options;
 }
 
-TEST(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
+TEST_P(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
   for (int seed = 1; seed <= seeds(); ++seed) {
     SCOPED_TRACE(seed);
     TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
@@ -540,7 +559,7 @@ TEST(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
     }
     ASSERT_FALSE(world.error || world.ended);
     const Moment fell_silent = world.world.now();
-    world.world.swallows = [](const wire::Request& request) { return request.has_read(); };
+    world.world.swallows = reads;
     world.read(SIZE_MAX, 100 * kSecond);
     ASSERT_TRUE(world.error);
     EXPECT_EQ(world.error->code(), Errc::kTimeout);
@@ -551,7 +570,7 @@ TEST(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
 }
 
 // The deadline is for nothing at all: what arrives in time puts it off.
-TEST(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
+TEST_P(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
   TailWorld world(7, {.delay_max = 400 * kMillisecond});
   world.request_timeout = kSecond;
   fill_large(world, 60);
@@ -563,7 +582,7 @@ TEST(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
   EXPECT_GT(world.world.now() - begun, 5 * kSecond);
 }
 
-TEST(TailTest, WithoutAnEndItWaitsForEver) {
+TEST_P(TailTest, WithoutAnEndItWaitsForEver) {
   TailWorld world(8);
   world.request_timeout = 2 * kSecond;
   world.append(world.app, 0, "one");
@@ -571,7 +590,7 @@ TEST(TailTest, WithoutAnEndItWaitsForEver) {
   options.follow = true;
   world.open(options);
   world.read(1);
-  world.world.swallows = [](const wire::Request& request) { return request.has_read(); };
+  world.world.swallows = reads;
   world.world.run([] { return false; }, world.world.now() + 60 * kSecond);
   EXPECT_FALSE(world.error) << world.error->describe();
   world.world.swallows = [](const wire::Request&) { return false; };
@@ -581,7 +600,7 @@ TEST(TailTest, WithoutAnEndItWaitsForEver) {
 }
 
 // Where the reader takes no records the tail asks for none: that is not the node's silence.
-TEST(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
+TEST_P(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
   TailWorld world(9);
   world.request_timeout = 2 * kSecond;
   fill_large(world, 40);
@@ -594,7 +613,7 @@ TEST(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
 }
 
 // So many names that they fit neither into one request nor into one answer.
-TEST(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
+TEST_P(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
   TailWorld world(3);
   std::vector<std::string> names;
   std::vector<std::string> values;
@@ -630,7 +649,7 @@ TEST(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
   EXPECT_THAT(world.error->message(), HasSubstr(names.back() + "' was deleted"));
 }
 
-TEST(TailTest, WrongQuestionsAreRefused) {
+TEST_P(TailTest, WrongQuestionsAreRefused) {
   TailWorld world(3);
   const auto code = [&](const TailOptions& options) {
     world.open(options);
@@ -662,6 +681,171 @@ TEST(TailTest, WrongQuestionsAreRefused) {
   EXPECT_EQ(code(options), Errc::kInvalidArgument);
 }
 
+// ---- Many shards.
+
+// Adds `count` streams of two shards, and returns the names of all streams.
+std::vector<std::string> add_streams(TailWorld& world, int count) {
+  std::vector<std::string> names = {"app", "web"};
+  for (int i = 0; i < count; ++i) {
+    names.push_back("quiet-" + std::to_string(i));
+    world.world.cluster.create(names.back(), 2, 3);
+  }
+  return names;
+}
+
+TEST_P(TailTest, QuietShardsOfAWideTailCostNoRequests) {
+  if (GetParam() == Width::kNarrow) return;
+  TailWorld world(3);
+  TailOptions options = from(TailStart::Kind::kLatest);
+  options.streams = add_streams(world, 2500);
+  options.follow = true;
+  world.open(options);
+  world.read(1, 2 * kSecond);
+  int requests = 0;
+  int shards = 0;
+  world.world.swallows = [&](const wire::Request& request) {
+    ++requests;
+    shards += request.bulk().shards_size();
+    return false;
+  };
+  world.append(world.app, 0, "only");
+  world.read(2, kSecond);
+  EXPECT_THAT(world.lines, ElementsAre("only"));
+  // A fetch, a new poll, and a close for each other group.
+  EXPECT_EQ(requests, 4);
+  EXPECT_EQ(shards, 1);
+}
+
+TEST_P(TailTest, ShardsThatMoveAndWatchesThatResetLoseNoRecord) {
+  for (int seed = 1; seed <= seeds(); ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    std::mt19937_64 random(static_cast<std::uint64_t>(seed));
+    for (int i = 0; i < 120; ++i) {
+      world.world.at(1 + static_cast<Moment>(random() % 3'000'000), [&world, &random, i] {
+        if (i % 20 == 0) world.world.cluster.reset_watches();
+        if (i % 6 == 0) {
+          world.world.cluster.move(world.app, static_cast<std::uint32_t>(random() % 3),
+                                   GroupId(static_cast<std::uint32_t>(1 + random() % 4)));
+        }
+        world.append_random(i, random);
+      });
+    }
+    TailOptions options = from(TailStart::Kind::kEarliest);
+    options.follow = true;
+    options.buffer_bytes_max = seed % 4 == 0 ? 1 : 1 << 20;
+    world.open(options);
+    world.read(SIZE_MAX, 30 * kSecond);
+    EXPECT_EQ(world.lines, world.expected());
+    ASSERT_FALSE(world.error) << world.error->describe();
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+// The shards' records lie one after the other in time, so the merge needs one shard at a time.
+TEST_P(TailTest, AWideTailDoesNotHoldABatchOfEveryShard) {
+  if (GetParam() == Width::kNarrow) return;
+  TailWorld world(3);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.streams.clear();
+  for (int i = 0; i < 200; ++i) {
+    options.streams.push_back("large-" + std::to_string(i));
+    world.world.cluster.set_wall(1'000'000'000 + i);
+    world.append(world.world.cluster.create(options.streams.back(), 1, 3), 0,
+                 std::string(40'000, 'x') + std::to_string(i));
+  }
+  options.buffer_bytes_max = 200'000;
+  int fetches = 0;
+  world.world.swallows = [&](const wire::Request& request) {
+    fetches += reads(request) ? 1 : 0;
+    return false;
+  };
+  world.open(options);
+  world.read(1);
+  world.world.run([] { return false; }, world.world.now() + 5 * kSecond);
+  // A fetch returns two batches.
+  EXPECT_LE(fetches, 8);
+  world.read();
+  ASSERT_EQ(world.lines.size(), 200U);
+  EXPECT_TRUE(world.lines.back().ends_with("x199"));
+}
+
+TEST_P(TailTest, TheLastRecordsAreLookedForOnlyInShardsThatMayHaveThem) {
+  TailWorld world(3);
+  TailOptions options = last(3);
+  options.streams = add_streams(world, 100);
+  for (std::uint64_t i = 0; i < 100; ++i) {
+    world.world.cluster.set_wall(900'000'000 + static_cast<TimeUs>(i) * 100'000);
+    world.append(StreamId(3 + i), 0, std::to_string(i));
+  }
+  int asked = 0;
+  world.world.swallows = [&](const wire::Request& request) {
+    if (offsets_of(request).has_at_us()) asked += std::max(1, request.bulk().shards_size());
+    return false;
+  };
+  EXPECT_THAT(world.read_all(options), ElementsAre("97", "98", "99"));
+  EXPECT_LE(asked, 6);
+}
+
+TEST_P(TailTest, ATimeCursorContinuesWhereTheTailStopped) {
+  for (int seed = 1; seed <= seeds(); ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    std::mt19937_64 random(static_cast<std::uint64_t>(seed));
+    // Without a clock that moves, the groups have equal append times.
+    for (int i = 0; i < 30; ++i) world.append_random(i, random);
+    std::vector<std::string> seen;
+    TailOptions options = from(TailStart::Kind::kEarliest);
+    options.follow = seed % 2 == 0;
+    for (int round = 0; seen.size() < world.expected().size(); ++round) {
+      world.open(options);
+      world.read(1 + random() % 7);
+      ASSERT_FALSE(world.error) << world.error->describe();
+      ASSERT_FALSE(world.lines.empty());
+      seen.insert(seen.end(), world.lines.begin(), world.lines.end());
+      options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+      ASSERT_TRUE(is_time_cursor(options.start.cursor));
+      if (round < 20) world.append_random(100 + round, random);
+    }
+    EXPECT_EQ(seen, world.expected());
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+// One group's clock is behind, so its next record is older than the last one of another group.
+TEST_P(TailTest, ATimeCursorAtTheEndMissesNoRecordOfAGroupThatIsBehind) {
+  for (const TailStart& start : {TailStart{.kind = TailStart::Kind::kEarliest}, last(1).start,
+                                 TailStart{.kind = TailStart::Kind::kLatest}}) {
+    TailWorld world(3);
+    world.append(world.app, 0, "old");
+    TailOptions options = from(start.kind);
+    options.start = start;
+    world.read_all(options);
+    options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+    world.world.cluster.set_wall(5);
+    world.append(world.app, 1, "behind");
+    EXPECT_THAT(world.read_all(options), ElementsAre("behind")) << options.start.cursor;
+  }
+}
+
+TEST_P(TailTest, ATimeCursorReportsRecordsThatWereTrimmedAfterIt) {
+  TailWorld world(3);
+  world.append(world.app, 0, "seen");
+  world.append(world.app, 1, "seen");
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.skip_gaps = true;
+  world.read_all(options);
+  options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+  world.append(world.app, 0, "lost");
+  world.append(world.app, 0, "kept");
+  world.world.cluster.trim(world.app, 0, Offset(2));
+  world.world.cluster.trim(world.app, 1, Offset(1));
+  EXPECT_THAT(world.read_all(options), ElementsAre("kept"));
+  ASSERT_EQ(world.gaps.size(), 1U);
+  EXPECT_EQ(world.gaps.front().shard, ShardNumber(0));
+  EXPECT_EQ(world.gaps.front().to, Offset(2));
+}
+
 // ---- The log is put back to an earlier copy while readers live on.
 
 // Drops the last batches of a shard.
@@ -670,6 +854,7 @@ void roll_back(TailWorld& world, StreamId stream, std::uint32_t number, std::siz
   shard.batches.resize(keep);
   shard.next =
       shard.batches.empty() ? Offset(0) : shard.batches.back().base + shard.batches.back().count;
+  world.world.cluster.reset_watches();
   world.world.cluster_changed();
 }
 
@@ -686,7 +871,7 @@ void fill_threes(TailWorld& world, const std::string& name, int count) {
 
 // Wherever the cursor was taken, also in the middle of a batch: it goes on in its own history, and
 // is refused in another one, whatever that one's length is.
-TEST(TailHistoryTest, ACursorIsRefusedInAnotherHistoryForEver) {
+TEST_P(TailTest, ACursorIsRefusedInAnotherHistoryForEver) {
   for (std::size_t taken = 1; taken <= 12; ++taken) {
     for (const std::uint32_t mask : {0xFFFFFFFFU, level_bit(Level::kError)}) {
       TailWorld world(taken + 1);
@@ -719,7 +904,7 @@ TEST(TailHistoryTest, ACursorIsRefusedInAnotherHistoryForEver) {
 }
 
 // It asks for what comes next, and must not take records of the new history for that.
-TEST(TailHistoryTest, ATailThatLivesOnIsRefusedToo) {
+TEST_P(TailTest, ATailThatLivesOnIsRefusedToo) {
   for (const int grown : {0, 1, 3, 8}) {
     SCOPED_TRACE(grown);
     TailWorld world(5);

@@ -13,7 +13,7 @@ lignum_test(server_peer_tests
   SOURCES clock_watch_tests.cc member_keeper_tests.cc peer_link_tests.cc peer_tests.cc
   LIBRARIES lignum_peers lignum_raw_client lignum_formats lignum_sim LABELS unit)
 lignum_test(server_node_tests
-  SOURCES access_tests.cc count_read_tests.cc front_door_tests.cc listing_tests.cc node_tests.cc query_read_tests.cc token_tests.cc
+  SOURCES access_tests.cc bulk_tests.cc count_read_tests.cc front_door_tests.cc listing_tests.cc node_tests.cc query_read_tests.cc token_tests.cc
           users_tests.cc watch_tests.cc
   LIBRARIES lignum_service lignum_client lignum_query lignum_sim LABELS server)
 lignum_test(server_cluster_tests

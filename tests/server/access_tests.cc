@@ -91,6 +91,9 @@ const std::map<Body, Kind>& kinds() {
       {Body::kStat, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_stat(); })},
       {Body::kInitProducer,
        kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_init_producer(); })},
+      // These two leave out the streams of others.
+      {Body::kBulk, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_bulk(); })},
+      {Body::kWatch, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_watch(); })},
       {Body::kListStreams,
        kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_list_streams(); })},
       {Body::kResolve,
@@ -373,6 +376,60 @@ TEST_F(Access, AWaitingReadEndsWhenItsRightIsTakenAway) {
                   ->response.has_append());
   EXPECT_EQ(code_of(*before), Errc::kPermissionDenied);
   EXPECT_TRUE((*other)->response.has_read());
+}
+
+TEST_F(Access, BulkRequestsAndWatchesLeaveOutForeignStreamsAndNoticeNewRules) {
+  cell.groups = 1;
+  prepare();
+  make_streams();
+  const Caller reader = logged_in("reader", "key of reader");
+  const std::uint32_t group = group_of(id_of("app"), 0).value();
+  const auto served = [&](const Caller& caller, wire::Request request) {
+    request.mutable_bulk()->set_group(group);
+    for (const std::string& name : streams)
+      request.mutable_bulk()->add_shards()->set_stream(id_of(name));
+    const wire::BulkReply reply = node->call_as(caller, request)->response.bulk();
+    std::vector<bool> found;
+    for (const wire::BulkResult& result : reply.results()) {
+      found.push_back(result.outcome_case() != wire::BulkResult::OUTCOME_NOT_SET);
+    }
+    return found;
+  };
+  wire::Request read;
+  read.mutable_bulk()->set_group(group);
+  read.mutable_bulk()->mutable_read();
+  wire::Request offsets;
+  offsets.mutable_bulk()->mutable_offsets();
+  EXPECT_THAT(served(reader, read), ElementsAre(true, false, false));
+  const Caller writer = logged_in("writer", "key of writer");
+  EXPECT_THAT(served(writer, read), ElementsAre(false, false, false));
+  EXPECT_THAT(served(writer, offsets), ElementsAre(true, false, false));
+
+  const wire::BulkReply begun = node->call_as(reader, read)->response.bulk();
+  wire::Request watch;
+  watch.mutable_watch()->set_group(group);
+  watch.mutable_watch()->set_since_us(begun.closed_time_us());
+  watch.mutable_watch()->set_access_version(begun.access_version());
+  watch.mutable_watch()->add_stream_ranges(0);
+  watch.mutable_watch()->add_stream_ranges(UINT64_MAX);
+  watch.mutable_watch()->set_wait_ms(5000);
+  const auto append_to = [this](const std::string& name) {
+    node->call_as({.has_token = true}, testing::append_request(id_of(name), 0),
+                  testing::make_batch(1, {}));
+  };
+  const auto waiting = node->send_as(reader, watch);
+  append_to("foreign");
+  EXPECT_FALSE(waiting->has_value());
+  change(encode_set_user({.name = "reader", .rules = {}, .keys = {}}));
+  append_to("app");
+  ASSERT_TRUE(waiting->has_value());
+  EXPECT_TRUE((*waiting)->response.watch().reset());
+  EXPECT_EQ((*waiting)->response.watch().changed_size(), 0);
+  // A later watch does not wait in silence either.
+  const auto later = node->call_as(reader, watch);
+  ASSERT_TRUE(later && later->response.has_watch());
+  EXPECT_NE(later->response.watch().access_version(), begun.access_version());
+  EXPECT_THAT(served(reader, read), ElementsAre(false, false, false));
 }
 
 TEST_F(Access, AClusterWithoutUsersServesItsMachineOrNobodyOrEverybody) {

@@ -1,0 +1,353 @@
+// The services for readers of many shards: bulk offsets, bulk reads and watches
+// (docs/design/0029-many-streams.md; declared in services.h).
+//
+// A bulk request serves only the common case: the newest section of a shard that the caller may
+// read. It declines every other shard, and the client sends a request for that shard alone, which
+// handles sections and errors.
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/proto/client.pb.h"
+#include "net/query/query.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "net/wire/message.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/group/change_feed.h"
+#include "server/group/data_group.h"
+#include "server/group/requests.h"
+#include "server/group/shard_reader.h"
+#include "server/router.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/read.h"
+#include "server/service/rights.h"
+#include "server/service/services.h"
+#include "server/shard/shard_state.h"
+#include "storage/format/checksums.h"
+
+namespace lignum::server {
+
+namespace {
+
+// The reads of a request run in waves. A wave is twice as large as the one before, up to this.
+constexpr std::size_t kWaveMax = 32;
+// No wave starts after this time, so that slow searches do not run into the deadline.
+constexpr std::int64_t kBulkReadUs = 100'000;
+// Limits for all results of a reply but the first, well below those of a message.
+constexpr std::size_t kBulkHeaderBytesMax = std::size_t{192} << 10;
+constexpr std::size_t kBulkPayloadBytesMax = std::size_t{8} << 20;
+
+// A checksum of the caller's rules. It is the same on all nodes that know the same rules.
+std::uint32_t access_version(const ServiceContext& context, const Caller& caller) {
+  const auto users = context.router.users();
+  if (check_access(*users, context.access, caller, Right::kAdmin, {})) return 0;
+  std::string text = "rules";
+  if (const User* const user = acting_user(*users, caller)) {
+    for (const Rule& rule : user->rules) {
+      text += fmt::format("\n{} {}", right_name(rule.right), rule.names);
+    }
+  }
+  return crc32c(std::as_bytes(std::span(text)));
+}
+
+// One bulk request. Runs on the lane of its group after begin().
+class Bulk : public std::enable_shared_from_this<Bulk> {
+ public:
+  Bulk(const ServiceContext& context, Call call, Respond respond)
+      : context_(context),
+        call_(std::move(call)),
+        request_(call_.request.bulk()),
+        respond_(std::move(respond)),
+        // In this order: if the rules change in between, finish() sees it.
+        access_(access_version(context, call_.caller)),
+        allowed_(visible_streams(context.router, context.access, call_.caller,
+                                 request_.has_read() ? Right::kRead : Right::kAnyRight)),
+        reply_(*answer_.response.mutable_bulk()) {}
+
+  void begin() {
+    if (request_.has_read()) query_ = query_of(request_.read());
+    const auto sent = context_.router.on_group(
+        GroupId(request_.group()), [self = shared_from_this()](DataGroup& group) {
+          if (self->request_.has_read()) return self->begin_reads(group);
+          if (!self->request_.offsets().linearizable()) return self->find_offsets(group);
+          group.when_confirmed(self->call_.deadline_monotonic_us,
+                               [self, &group](const std::expected<Done, Refusal>& confirmed) {
+                                 if (confirmed) return self->find_offsets(group);
+                                 self->respond_(failure(confirmed.error()));
+                               });
+        });
+    if (!sent) respond_(failure(sent.error()));
+  }
+
+ private:
+  // An unsealed section in the group of the request.
+  struct OpenSection {
+    ShardKey stored;
+    const Shard* state = nullptr;
+  };
+
+  // Returns nothing if the shard must be declined. Names its group in `result` if that is another.
+  std::optional<OpenSection> find(const DataGroup& group, const wire::BulkShard& shard,
+                                  wire::BulkResult& result) const {
+    const ShardKey key{.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+    const net::StreamRoute* const stream = table_->find(key);
+    if (stream == nullptr || !allowed_(stream->name)) return std::nullopt;
+    const net::Section newest = context_.router.newest_section(*stream, key.shard);
+    if (newest.group.value() != request_.group()) {
+      result.set_group(newest.group.value());
+      return std::nullopt;
+    }
+    const ShardKey stored = net::stored_key(key, newest.number);
+    const Shard* const state = group.state().find(stored);
+    if (state == nullptr || state->successor) return std::nullopt;
+    return OpenSection{.stored = stored, .state = state};
+  }
+
+  void find_offsets(DataGroup& group) {
+    const wire::OffsetsRequest& wanted = request_.offsets();
+    const TimeUs now = context_.router.now().wall_us;
+    for (const wire::BulkShard& shard : request_.shards()) {
+      wire::BulkResult& result = *reply_.add_results();
+      const auto section = find(group, shard, result);
+      // The start of a shard that has moved may lie in another group.
+      if (!section || net::section_of(section->stored) > 0) continue;
+      OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
+      if (wanted.has_at_us()) request.at = wanted.at_us();
+      encode_offsets(group.offsets_now(*section->state, request), now, *result.mutable_offsets());
+    }
+    finish();
+  }
+
+  void begin_reads(DataGroup& group) {
+    reply_.set_closed_time_us(group.changes().position());
+    group_alive_ = group.alive();
+    stop_at_ = context_.router.now().monotonic_us + kBulkReadUs;
+    for (int i = 0; i < request_.shards_size(); ++i) {
+      const wire::BulkShard& shard = request_.shards(i);
+      wire::BulkResult& result = *reply_.add_results();
+      const auto section = find(group, shard, result);
+      if (!section) continue;
+      const Shard& state = *section->state;
+      const Offset from(shard.from_offset());
+      if (from == state.next && shard.has_after_us() == (state.last_append != 0) &&
+          shard.after_us() == state.last_append) {
+        result.set_unchanged(true);
+      } else if (from >= state.start && from <= state.next) {
+        result.set_postponed(true);
+        unread_.push_back({.index = i, .stored = section->stored});
+      }
+    }
+    run_waves(group);
+  }
+
+  // Reads may complete inside the call that starts them, so this is a loop and not a recursion.
+  void run_waves(DataGroup& group) {
+    const std::size_t budget = std::min<std::size_t>(request_.bytes_max(), kBulkPayloadBytesMax);
+    while (next_ < unread_.size()) {
+      const bool late = context_.router.now().monotonic_us >= stop_at_;
+      if (next_ > 0 && (full_ || late || payload_bytes_ >= budget)) break;
+      const std::size_t count = std::min(wave_size_, unread_.size() - next_);
+      wave_size_ = std::min(2 * wave_size_, kWaveMax);
+      wave_.assign(count, {});
+      // One more than the reads, so that none of them continues while this loop runs.
+      open_reads_ = count + 1;
+      for (std::size_t slot = 0; slot < count; ++slot) start_read(group, slot);
+      if (--open_reads_ > 0) return;
+      if (!collect_wave()) return;
+    }
+    if (!request_.read().has_count() && !request_.read().has_count_more()) add_next_times(group);
+    finish();
+  }
+
+  void start_read(DataGroup& group, std::size_t slot) {
+    const Unread& unread = unread_[next_ + slot];
+    const wire::BulkShard& shard = request_.shards(unread.index);
+    wire::ReadRequest& read = *call_.request.mutable_bulk()->mutable_read();
+    read.set_stream(shard.stream());
+    read.set_shard(unread.stored.shard.value());
+    read.set_from_offset(shard.from_offset());
+    read.clear_after_us();
+    if (shard.has_after_us()) read.set_after_us(shard.after_us());
+    if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
+    if (read.has_count_more()) read.mutable_count_more()->set_below_offset(shard.below_offset());
+    read_now(group, read, query_, [self = shared_from_this(), &group, slot](Answer answer) {
+      self->wave_[slot] = std::move(answer);
+      if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
+    });
+  }
+
+  // Adds the answers of a wave to the reply. False if it has failed the request instead: the group
+  // has stopped and must not be used any more.
+  bool collect_wave() {
+    const bool stopped = std::ranges::any_of(wave_, [](const Answer& answer) {
+      return static_cast<Errc>(answer.response.failure().code()) == Errc::kShuttingDown;
+    });
+    if (stopped || !*group_alive_) {
+      respond_(failure(Error(Errc::kShuttingDown, "the replica has stopped; retry")));
+      return false;
+    }
+    for (Answer& answer : wave_) {
+      wire::BulkResult& result = *reply_.mutable_results(unread_[next_++].index);
+      if (answer.response.has_failure()) {
+        result.clear_outcome();
+        continue;
+      }
+      std::size_t bytes = 0;
+      for (const Payload& piece : answer.payload) bytes += piece.size();
+      const std::size_t header_bytes = answer.response.ByteSizeLong();
+      full_ = full_ || (header_bytes_ > 0 && (header_bytes_ + header_bytes > kBulkHeaderBytesMax ||
+                                              payload_bytes_ + bytes > kBulkPayloadBytesMax));
+      if (full_) continue;
+      header_bytes_ += header_bytes;
+      payload_bytes_ += bytes;
+      result.mutable_read()->Swap(answer.response.mutable_read());
+      for (Payload& piece : answer.payload) answer_.payload.push_back(std::move(piece));
+    }
+    return true;
+  }
+
+  // With the time of its next batch, the client can merge a shard without holding that batch.
+  void add_next_times(DataGroup& group) {
+    for (const Unread& unread : unread_) {
+      const wire::BulkShard& shard = request_.shards(unread.index);
+      wire::BulkResult& result = *reply_.mutable_results(unread.index);
+      const bool wanted = result.has_read()
+                              ? result.read().next_offset() < result.read().watermark()
+                              : result.postponed() && !shard.knows_next_time();
+      if (!wanted) continue;
+      const Offset next(result.has_read() ? result.read().next_offset() : shard.from_offset());
+      const Shard* const state = group.state().find(unread.stored);
+      if (state == nullptr || next >= state->next) continue;
+      const auto time = group.replica().log().append_time_at(unread.stored, next);
+      if (time) result.set_next_time_us(*time);
+    }
+  }
+
+  void finish() {
+    if (access_version(context_, call_.caller) != access_) {
+      return respond_(failure(Error(Errc::kUnavailable, "the user's rights have changed; retry")));
+    }
+    reply_.set_access_version(access_);
+    respond_(std::move(answer_));
+  }
+
+  struct Unread {
+    // Into the shards of the request and the results of the reply.
+    int index = 0;
+    ShardKey stored;
+  };
+
+  const ServiceContext& context_;
+  Call call_;
+  const wire::BulkRequest& request_;
+  Respond respond_;
+  const std::uint32_t access_;
+  const StreamFilter allowed_;
+  const Router::TablePtr table_ = context_.router.table();
+  Answer answer_;
+  wire::BulkReply& reply_;
+
+  // The remaining members serve reads only.
+  std::optional<query::Query> query_;
+  std::shared_ptr<const bool> group_alive_;
+  std::vector<Unread> unread_;
+  // The first of unread_ in the current wave.
+  std::size_t next_ = 0;
+  std::vector<Answer> wave_;
+  std::size_t wave_size_ = 1;
+  std::size_t open_reads_ = 0;
+  std::int64_t stop_at_ = 0;
+  std::size_t header_bytes_ = 0;
+  std::size_t payload_bytes_ = 0;
+  bool full_ = false;
+};
+
+Answer encode_watch(const WatchOutcome& outcome, std::uint32_t access) {
+  Answer answer;
+  wire::WatchReply& reply = *answer.response.mutable_watch();
+  reply.set_closed_time_us(outcome.closed_time);
+  reply.set_access_version(access);
+  reply.set_reset(outcome.reset);
+  for (const ShardKey key : outcome.changed) {
+    wire::BulkShard& shard = *reply.add_changed();
+    shard.set_stream(key.stream.value());
+    shard.set_shard(key.shard.value());
+  }
+  return answer;
+}
+
+}  // namespace
+
+void serve_bulk(const ServiceContext& context, Call call, Respond respond) {
+  const wire::BulkRequest& request = call.request.bulk();
+  if (request.what_case() == wire::BulkRequest::WHAT_NOT_SET ||
+      std::cmp_greater(request.shards_size(), net::kBulkShardsMax)) {
+    return respond(
+        failure(Error(Errc::kInvalidArgument,
+                      fmt::format("a bulk request needs 'offsets' or 'read', and at most {} shards",
+                                  net::kBulkShardsMax))));
+  }
+  std::make_shared<Bulk>(context, std::move(call), std::move(respond))->begin();
+}
+
+void serve_watch(const ServiceContext& context, const Call& call, Respond respond) {
+  const Router& router = context.router;
+  const wire::WatchRequest& wanted = call.request.watch();
+  std::vector<std::uint64_t> edges(wanted.stream_ranges().begin(), wanted.stream_ranges().end());
+  if (edges.size() % 2 != 0 || edges.size() > 2 * net::kWatchRangesMax ||
+      !std::ranges::is_sorted(edges)) {
+    return respond(failure(Error(
+        Errc::kInvalidArgument,
+        fmt::format("a watch needs at most {} ascending ranges of ids", net::kWatchRangesMax))));
+  }
+  const std::uint32_t access = access_version(context, call.caller);
+  // A reader whose rights have changed reads all its shards again, and is refused there.
+  const bool same_access = access == wanted.access_version();
+  const std::int64_t wait_us = same_access ? std::int64_t{wanted.wait_ms()} * 1000 : 0;
+  WatchRequest request{
+      .since = wanted.since_us(),
+      .wanted =
+          [&router, edges = std::move(edges),
+           readable =
+               visible_streams(router, context.access, call.caller, Right::kRead)](StreamId id) {
+            if ((std::ranges::upper_bound(edges, id.value()) - edges.begin()) % 2 == 0)
+              return false;
+            const auto table = router.table();
+            const net::StreamRoute* const stream = table->find(id);
+            // The readers of a deleted stream must learn that its shards are gone.
+            return stream == nullptr || readable(stream->name);
+          },
+      .deadline_monotonic_us =
+          std::min(router.now().monotonic_us + wait_us, call.deadline_monotonic_us)};
+  if (wanted.has_close_us()) request.close = wanted.close_us();
+  const auto back = std::make_shared<Reply<WatchOutcome>>(
+      [&context, caller = call.caller, access,
+       respond = std::move(respond)](std::expected<WatchOutcome, Refusal> outcome) mutable {
+        if (!outcome) return respond(failure(outcome.error()));
+        const std::uint32_t current = access_version(context, caller);
+        if (current != access) outcome = {.closed_time = outcome->closed_time, .reset = true};
+        respond(encode_watch(*outcome, current));
+      });
+  const auto sent = router.on_group(GroupId(wanted.group()),
+                                    [request = std::move(request), back](DataGroup& group) mutable {
+                                      group.changes().watch(std::move(request), std::move(*back));
+                                    });
+  if (!sent) (*back)(std::unexpected(sent.error()));
+}
+
+}  // namespace lignum::server
