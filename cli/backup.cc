@@ -7,12 +7,15 @@
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
 #include <chrono>
 #include <cstdint>
 #include <expected>
 #include <functional>
 #include <iterator>
+#include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
@@ -24,6 +27,7 @@
 #include "net/backup/backup_expiry.h"
 #include "net/backup/backup_folder.h"
 #include "net/backup/backup_run.h"
+#include "net/backup/backup_store.h"
 #include "net/backup/live_backup.h"
 #include "net/backup/store_url.h"
 #include "net/client/client.h"
@@ -58,6 +62,16 @@ std::unexpected<Error> no_backup(const std::string& url) {
   return fail(Errc::kNotFound, fmt::format("there is no backup in {}", url));
 }
 
+// Opens a store to read the backups in it, also those that were deleted or overwritten.
+Result<std::unique_ptr<net::BackupStore>> open_for_reading(Terminal& terminal,
+                                                           const std::string& url,
+                                                           const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, net::open_store(url, interrupted));
+  const auto included = store->include_old_versions();
+  if (!included) terminal.status("warning: " + included.error().message());
+  return store;
+}
+
 json::object to_json(const std::string& name, const schema::BackupRecord& backup) {
   return {{"cluster", net::cluster_name(backup.cluster_id())},
           {"name", name},
@@ -66,7 +80,10 @@ json::object to_json(const std::string& name, const schema::BackupRecord& backup
           {"records", backup.records()},
           {"bytes", backup.bytes()},
           {"complete", net::is_complete(backup)},
-          {"missing", net::missing_in(backup)}};
+          {"missing", net::missing_in(backup)},
+          {"locked_until", backup.locked_until_us() == 0
+                               ? json::value()
+                               : json::value(rfc3339(backup.locked_until_us(), Zone::kUtc))}};
 }
 
 void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat format,
@@ -141,40 +158,52 @@ struct Listing {
   bool damaged = false;
 };
 
+std::string backup_state(const net::StoredObject& file, const std::string& missing) {
+  return (file.deleted ? "deleted, but its versions are " : "") +
+         (missing.empty() ? "complete" : "INCOMPLETE: " + missing);
+}
+
+void list_damaged(const net::BackupFolder& folder, const std::string& name,
+                  const net::StoredObject& file, const std::string& why, Listing& listing) {
+  // The versions of an expired backup disappear one by one.
+  listing.damaged = listing.damaged || !file.deleted;
+  listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", folder.cluster(),
+                     (file.deleted ? "deleted: " : "damaged: ") + why});
+  const json::object line{
+      {"cluster", folder.cluster()}, {"name", name}, {"damage", why}, {"deleted", file.deleted}};
+  listing.lines += json::serialize(line) + "\n";
+}
+
 Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing) {
-  TRY_ASSIGN(names, folder.backups());
+  TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
   std::optional<RestoreSpeed> speed;
-  for (const std::string& name : names) {
+  net::PresenceCheck presence(folder);
+  for (const auto& [name, file] : files | std::views::reverse) {
     const auto backup = folder.backup(name);
-    if (!backup) {
-      const std::string& why = backup.error().message();
-      if (!net::is_damage(backup.error())) return std::unexpected(backup.error());
-      listing.damaged = true;
-      listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", folder.cluster(),
-                         "damaged: " + why});
-      listing.lines += json::serialize(json::object{
-                           {"cluster", folder.cluster()}, {"name", name}, {"damage", why}}) +
-                       "\n";
+    const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
+    if (!present) {
+      if (!net::is_damage(present.error())) return present;
+      list_damaged(folder, name, file, present.error().message(), listing);
       continue;
     }
     if (!speed) speed.emplace(folder, *backup);
     const std::chrono::seconds time = speed->time_for(*backup);
     const std::string missing = net::missing_in(*backup);
-    if (name == names.front() && !missing.empty()) {
+    if (name == files.rbegin()->first && !missing.empty()) {
       listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
                                       folder.cluster());
     }
     const bool replaced = std::ranges::any_of(listing.ids, [&](const std::string& id) {
       return net::replaces(id, backup->cluster_id());
     });
-    listing.table.add({rfc3339(backup->moment_us(), zone), grouped(backup->streams()),
-                       grouped(backup->records()), human_bytes(backup->bytes()),
-                       "~" + human_duration(time),
-                       folder.cluster() + (replaced ? " (replaced)" : ""),
-                       missing.empty() ? "complete" : "INCOMPLETE: " + missing});
+    listing.table.add(
+        {rfc3339(backup->moment_us(), zone), grouped(backup->streams()), grouped(backup->records()),
+         human_bytes(backup->bytes()), "~" + human_duration(time),
+         folder.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, missing)});
     json::object line = to_json(name, *backup);
     line["restore_seconds"] = time.count();
     line["replaced"] = replaced;
+    line["deleted"] = file.deleted;
     listing.lines += json::serialize(line) + "\n";
   }
   return {};
@@ -218,7 +247,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
 Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
                                  const BackupListOptions& options,
                                  const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, net::open_store(options.url, interrupted));
+  TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
   Listing listing;
   std::ranges::transform(clusters, std::back_inserter(listing.ids), net::cluster_id);
@@ -234,7 +263,7 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
 
 Result<ExitCode> run_backup_verify(Terminal& terminal, const BackupVerifyOptions& options,
                                    const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, net::open_store(options.url, interrupted));
+  TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   net::ProgressMeter meter = meter_on(terminal, "read");
   const auto found = net::check_backups(*store, [&](const net::BackupCheck& so_far) {
     meter.update(so_far.bytes,
@@ -264,8 +293,8 @@ Result<ExitCode> run_backup_verify(Terminal& terminal, const BackupVerifyOptions
     return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
   terminal.flush();
   terminal.status(
-      "delete the damaged files and make a new backup: it copies them again, if the cluster still "
-      "has the records");
+      "delete the damaged files, but not archived ones, and make a new backup: it copies them "
+      "again, if the cluster still has the records");
   return ExitCode::kLocal;
 }
 

@@ -383,7 +383,9 @@ AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for other stores than Amazon's:
 	says why. The cluster's token is never in a backup. *--rate* limits what is read in a second (20MiB/s, or
 	unlimited). *--keep* then deletes the backups that are older than this.
 *backup ls* _URL_
-	Lists the backups: when, how large, complete or not, and how long a restore would take here.
+	Lists the backups: when, how large, complete or not, and how long a restore would take here. The exit
+	status is 7 if an object of one is missing or archived. In a bucket with versioning it also lists deleted
+	backups whose versions remain; *verify* and *logd restore* read those, too.
 *backup verify* _URL_
 	Reads every backup and checks that it can be restored. The exit status is 7 if one is damaged, else 10 if
 	one is incomplete.

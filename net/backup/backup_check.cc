@@ -135,6 +135,36 @@ Result<void> check_record(const schema::BackupRecord& backup) {
   return {};
 }
 
+Result<void> PresenceCheck::check(const schema::BackupRecord& backup) {
+  if (!listed_) {
+    TRY_ASSIGN(data, folder_.objects(BackupFolder::Part::kData));
+    data_ = std::move(data);
+    listed_ = true;
+  }
+  for (const schema::GroupBackup& group : backup.groups()) TRY(check_group(group));
+  return {};
+}
+
+Result<void> PresenceCheck::check_group(const schema::GroupBackup& group) {
+  if (group.has_state()) TRY(check_object(group.state()));
+  if (!group.has_list() || sound_lists_.contains(group.list().sha256())) return {};
+  TRY_ASSIGN(list, folder_.list(group));
+  for (const schema::BundleRecord& bundle : list.bundles()) {
+    if (bundle.has_object()) TRY(check_object(bundle.object()));
+  }
+  sound_lists_.insert(group.list().sha256());
+  return {};
+}
+
+Result<void> PresenceCheck::check_object(const schema::ObjectName& object) {
+  StoredObject& listed = data_[BackupFolder::name_of(object)];
+  if (listed.written != 0 && listed.bytes == object.bytes() && !listed.archived) return {};
+  // It may be listed late, or have been retrieved from the archive. If not, the error says why.
+  TRY(folder_.get_data(object));
+  listed = {.bytes = object.bytes(), .written = 1};
+  return {};
+}
+
 ShardChains::Links ShardChains::before(const schema::BundleRecord& bundle) const {
   Links links;
   for (const schema::BundleShard& shard : bundle.shards()) {

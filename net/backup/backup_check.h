@@ -5,10 +5,12 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "net/backup/backup_folder.h"
 #include "net/backup/backup_store.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
@@ -43,6 +45,27 @@ class ShardChains {
 
  private:
   Links links_;
+};
+
+// Checks that the objects of backups exist and are not archived, without reading their bundles.
+// Lists the store once, and reads the list of each group once.
+class PresenceCheck {
+ public:
+  // `folder` must outlive this object.
+  explicit PresenceCheck(BackupFolder& folder) : folder_(folder) {}
+
+  // Fails as BackupFolder does, for the first object that a restore could not read.
+  [[nodiscard]] Result<void> check(const schema::BackupRecord& backup);
+
+ private:
+  [[nodiscard]] Result<void> check_group(const schema::GroupBackup& group);
+  [[nodiscard]] Result<void> check_object(const schema::ObjectName& object);
+
+  BackupFolder& folder_;
+  bool listed_ = false;
+  StoredObjects data_;
+  // The hashes of the lists whose bundles are all there.
+  std::set<std::string> sound_lists_;
 };
 
 struct BackupCheck {

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <expected>
+#include <functional>
 #include <iterator>
 #include <span>
 #include <string>
@@ -65,6 +66,21 @@ Result<Message> decode(Bytes bytes, std::string_view name) {
 
 Error named(const Error& error, std::string_view name) {
   return {error.code(), fmt::format("{}: {}", name, error.message())};
+}
+
+// Reads an object and applies `check` to it. If the object was deleted, overwritten or made
+// unreadable, a noncurrent version that passes the check takes its place.
+Result<std::vector<std::byte>> get_checked(BackupStore& store, const std::string& name,
+                                           const std::function<Result<void>(Bytes)>& check) {
+  auto bytes = store.get(name);
+  const Result<void> checked = bytes ? check(*bytes) : std::unexpected(bytes.error());
+  if (checked) return bytes;
+  const Errc code = checked.error().code();
+  if (code != Errc::kUnavailable && code != Errc::kCancelled) {
+    TRY_ASSIGN(old, store.get_old_version(name, [&](Bytes it) { return check(it).has_value(); }));
+    if (old) return *std::move(old);
+  }
+  return std::unexpected(checked.error());
 }
 
 // True if `record` says of each shard what `shards` does.
@@ -163,6 +179,10 @@ Result<void> BackupFolder::remove(Part part, const std::string& name) {
   return store_.remove(path_of(part) + "/" + name);
 }
 
+Result<void> BackupFolder::lock(const schema::ObjectName& object, TimeUs until) {
+  return store_.lock(path_of(object), until);
+}
+
 Result<std::vector<std::string>> BackupFolder::backups() {
   TRY_ASSIGN(found, objects(Part::kBackups));
   std::vector<std::string> names;
@@ -173,11 +193,13 @@ Result<std::vector<std::string>> BackupFolder::backups() {
 
 Result<schema::BackupRecord> BackupFolder::backup(const std::string& name) {
   const std::string path = path_of(Part::kBackups) + "/" + name;
-  TRY_ASSIGN(bytes, store_.get(path));
-  const std::string hash = to_digits(hash_of(bytes));
-  if (!name.ends_with("-" + hash)) {
-    return fail(Errc::kCorrupt, fmt::format("{} is damaged: its hash is {}", path, hash));
-  }
+  std::string hash;
+  TRY_ASSIGN(bytes, get_checked(store_, path, [&](Bytes found) -> Result<void> {
+               hash = to_digits(hash_of(found));
+               if (name.ends_with("-" + hash)) return {};
+               return fail(Errc::kCorrupt,
+                           fmt::format("{} is damaged: its hash is {}", path, hash));
+             }));
   TRY_ASSIGN(backup, decode<schema::BackupRecord>(bytes, path));
   if (backup.format() > kBackupFormat) {
     return fail(Errc::kUnsupported,
@@ -217,12 +239,13 @@ Result<schema::ObjectName> BackupFolder::put_data(Bytes bytes) {
 
 Result<std::vector<std::byte>> BackupFolder::get_data(const schema::ObjectName& object) {
   const std::string name = path_of(object);
-  TRY_ASSIGN(bytes, store_.get(name));
-  if (bytes.size() == object.bytes() && hash_of(bytes) == object.sha256()) return bytes;
-  return fail(Errc::kCorrupt, bytes.size() == object.bytes()
-                                  ? fmt::format("{} is damaged: its bytes have changed", name)
-                                  : fmt::format("{} is damaged: it has {} bytes instead of {}",
-                                                name, bytes.size(), object.bytes()));
+  return get_checked(store_, name, [&](Bytes bytes) -> Result<void> {
+    if (bytes.size() == object.bytes() && hash_of(bytes) == object.sha256()) return {};
+    return fail(Errc::kCorrupt, bytes.size() == object.bytes()
+                                    ? fmt::format("{} is damaged: its bytes have changed", name)
+                                    : fmt::format("{} is damaged: it has {} bytes instead of {}",
+                                                  name, bytes.size(), object.bytes()));
+  });
 }
 
 Result<schema::ObjectName> BackupFolder::put_state(const schema::GroupState& state) {

@@ -43,13 +43,13 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 // When a backup began, by the clock of the store.
 [[nodiscard]] TimeUs begun_at(const schema::BackupRecord& backup);
 
-// True if an error of BackupFolder is about the object: it is damaged, missing, or from a newer
-// version. After other errors nothing is known of the object, because the store has failed.
+// True if an error of BackupFolder is about the object: it is damaged, missing, archived, or from a
+// newer version. After other errors nothing is known of the object, because the store has failed.
 [[nodiscard]] bool is_damage(const Error& error);
 
 // Reads and writes the objects of one cluster. Everything that is read was checked: size and hash,
 // and that it can be decoded. Errors name the object: kCorrupt if it is damaged, kNotFound if it is
-// missing, kUnsupported if it is from a newer version.
+// missing, kUnsupported if it is archived or from a newer version.
 class BackupFolder {
  public:
   // `cluster` is the folder's name. `store` must outlive this object.
@@ -75,6 +75,8 @@ class BackupFolder {
   // The name of an object within Part::kData.
   [[nodiscard]] static std::string name_of(const schema::ObjectName& object);
   [[nodiscard]] Result<std::vector<std::byte>> get_data(const schema::ObjectName& object);
+  // As BackupStore::lock().
+  [[nodiscard]] Result<void> lock(const schema::ObjectName& object, TimeUs until);
   [[nodiscard]] Result<schema::ObjectName> put_data(Bytes bytes);
   [[nodiscard]] Result<schema::ObjectName> put_state(const schema::GroupState& state);
   [[nodiscard]] Result<schema::ObjectName> put_list(const schema::BundleList& list);

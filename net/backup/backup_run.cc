@@ -88,6 +88,8 @@ class BackupRun {
   void add_totals(const schema::BundleList& list, const schema::GroupState& state);
   // Compares the objects that the backup needs with what the store has.
   [[nodiscard]] Result<void> check_objects();
+  // Locks the objects that the backup needs for at least as long as its own file will be locked.
+  [[nodiscard]] Result<void> lock_objects(TimeUs period);
   // Closes the time of all groups up to the moment, and then copies the catalogue.
   [[nodiscard]] Result<void> copy_catalogue();
   // Writes the backup's own file.
@@ -101,6 +103,9 @@ class BackupRun {
   std::map<GroupId, Source> sources_;
   std::string last_name_;
   TimeUs last_order_ = 0;
+  // The bundles of the last backup, and until when they are locked.
+  std::set<std::string> last_bundles_;
+  TimeUs last_locked_until_ = 0;
   // Names of bundles of earlier backups that the store no longer has.
   std::set<std::string> lost_;
   bool is_last_attempt_ = false;
@@ -126,6 +131,7 @@ Result<void> BackupRun::find_last() {
     }
     last_name_ = each->first;
     last_order_ = order_of(*backup);
+    last_locked_until_ = backup->locked_until_us();
     for (const schema::GroupBackup& group : backup->groups()) {
       if (!group.has_list()) continue;
       auto state = folder_.state(group);
@@ -168,6 +174,9 @@ GroupCopy::Last BackupRun::known_of(GroupId group, const Source& source) {
   if (source.last) {
     if (auto list = folder_.list(*source.last)) {
       known = {.list = *std::move(list), .state = source.last_state};
+      for (const schema::BundleRecord& bundle : known.list.bundles()) {
+        last_bundles_.insert(BackupFolder::name_of(bundle.object()));
+      }
     } else {
       copy_whole(group, list.error());
     }
@@ -190,6 +199,8 @@ Result<TimeUs> BackupRun::confirm(const schema::ObjectName& object) {
   const auto listed = data_.find(name);
   // Some stores list new objects late.
   TRY_ASSIGN(found, listed != data_.end() ? listed->second : folder_.find(Part::kData, name));
+  // A restore could not read it, so it is copied again.
+  if (found.archived) return fail(Errc::kNotFound, name + " is in an archive storage class");
   if (found.bytes == object.bytes() && found.written == object.written_us()) return found.written;
   // Something has written to it since: another backup, a copy of the files, or ransomware.
   const auto read = folder_.get_data(object);
@@ -400,6 +411,31 @@ Result<void> BackupRun::check_objects() {
   return {};
 }
 
+Result<void> BackupRun::lock_objects(TimeUs period) {
+  // The store locks the backup's own file when it is written, after this function.
+  constexpr TimeUs kMarginUs = TimeUs{3600} * 1'000'000;
+  TRY_ASSIGN(now, store_.now());
+  const TimeUs needed = now + period + kMarginUs;
+  // The extra eighth spares the following backups two requests for each bundle.
+  TimeUs until = needed + period / 8;
+  const bool last_suffices = last_locked_until_ >= needed;
+  if (last_suffices) until = std::min(until, last_locked_until_);
+  for (const auto& [name, object] : needed_) {
+    if (last_suffices && last_bundles_.contains(name)) continue;
+    const auto locked = folder_.lock(object, until);
+    if (locked) continue;
+    const Errc code = locked.error().code();
+    if (code != Errc::kPermissionDenied && code != Errc::kIo) return locked;
+    outcome_.remarks.push_back(fmt::format(
+        "this backup is not protected by Object Lock, because the locks of its objects cannot be "
+        "extended: {}. The key needs s3:GetObjectRetention and s3:PutObjectRetention",
+        locked.error().message()));
+    return {};
+  }
+  outcome_.backup.set_locked_until_us(until);
+  return {};
+}
+
 Result<void> BackupRun::copy_catalogue() {
   for (const GroupId group : facts_.groups) {
     Source& source = sources_[group];
@@ -437,6 +473,9 @@ Result<void> BackupRun::finish() {
     }
   }
   TRY(check_objects());
+  TRY_ASSIGN(policy, store_.policy());
+  std::ranges::move(policy.warnings, std::back_inserter(outcome_.remarks));
+  if (policy.lock_us) TRY(lock_objects(*policy.lock_us));
   TRY_ASSIGN(name, folder_.put_backup(outcome_.backup));
   outcome_.name = std::move(name);
   // From now on the backup itself protects its objects. One may have gone just before.

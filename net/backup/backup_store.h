@@ -2,7 +2,9 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,8 +22,20 @@ struct StoredObject {
   std::uint64_t bytes = 0;
   // When it was last written, by the clock of the store.
   TimeUs written = 0;
+  // It is in an archive storage class, such as S3 Glacier, which get() cannot read directly.
+  bool archived = false;
+  // Only noncurrent versions of it exist. See BackupStore::include_old_versions().
+  bool deleted = false;
 };
 using StoredObjects = std::map<std::string, StoredObject>;
+
+// The settings of a store that decide whether a backup can still be restored later.
+struct StorePolicy {
+  // For how long the store locks each new object (Object Lock). Empty: it locks none.
+  std::optional<TimeUs> lock_us{};
+  // One sentence for each setting that endangers backups.
+  std::vector<std::string> warnings{};
+};
 
 // Where backups are kept: objects with names like "folder/name", of letters, digits, '-' and '/'.
 // An object is either complete or not there. Used by one thread; every method blocks. After an
@@ -45,6 +59,28 @@ class BackupStore {
   [[nodiscard]] virtual Result<void> remove(const std::string& name) = 0;
   // Reads the clock that dates the objects. Needs the right to write.
   [[nodiscard]] virtual Result<TimeUs> now() = 0;
+
+  // The defaults of the following methods describe a store without locks and versions. See
+  // docs/design/0027-object-lock.md.
+
+  // Call it after put(): some settings show only in the reply to a write.
+  [[nodiscard]] virtual Result<StorePolicy> policy() { return StorePolicy(); }
+  // Extends the lock of an object to at least `until`, by the clock of the store; never shortens
+  // it. policy() must have returned a lock period.
+  [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, TimeUs /*until*/) {
+    return {};
+  }
+  // From now on list() and folders() also return deleted objects of which a version remains, each
+  // with the size of its oldest version, and get_old_version() works. Only for callers that do not
+  // write. After an error the store works as before.
+  [[nodiscard]] virtual Result<void> include_old_versions() { return {}; }
+  // Returns a noncurrent version of an object for which `is_intact` returns true; empty if there is
+  // none. Fails if one that may be intact cannot be read.
+  using OldVersion = Result<std::optional<std::vector<std::byte>>>;
+  [[nodiscard]] virtual OldVersion get_old_version(
+      const std::string& /*name*/, const std::function<bool(Bytes)>& /*is_intact*/) {
+    return std::nullopt;
+  }
 };
 
 }  // namespace lignum::net

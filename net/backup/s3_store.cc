@@ -17,6 +17,8 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <ranges>
+#include <set>
 #include <span>
 #include <sstream>
 #include <string>
@@ -140,10 +142,67 @@ std::optional<std::string_view> advice_for(std::string_view code) {
 
 // True if the same request may succeed later.
 bool may_pass(const S3Reply& reply) {
-  return reply.status >= 500 || reply.status == 408 || reply.status == 429 ||
-         reply.code == "RequestTimeout" || reply.code == "BadDigest" ||
+  // 501: the store does not have the feature.
+  return (reply.status >= 500 && reply.status != 501) || reply.status == 408 ||
+         reply.status == 429 || reply.code == "RequestTimeout" || reply.code == "BadDigest" ||
          reply.code == "IncompleteBody" || reply.code == "OperationAborted";
 }
+
+// Objects of these storage classes have to be retrieved before they can be read.
+bool is_archive_class(std::string_view name) { return name == "GLACIER" || name == "DEEP_ARCHIVE"; }
+
+// Returns an empty tree if there is no such element.
+Xml child_of(const Xml& tree, const char* path) {
+  const auto child = tree.get_child_optional(path);
+  return child ? *child : Xml();
+}
+
+// Says what a lifecycle rule does to current objects below `prefix`. Empty if it does no harm.
+std::string_view harm_of_rule(const Xml& rule, const std::string& prefix) {
+  const std::string scope =
+      rule.get("Prefix", rule.get("Filter.Prefix", rule.get("Filter.And.Prefix", "")));
+  // Backups have no tags.
+  const bool needs_tag =
+      rule.get_child_optional("Filter.Tag.Key") || rule.get_child_optional("Filter.And.Tag.Key");
+  const bool overlaps = prefix.starts_with(scope) || scope.starts_with(prefix);
+  if (rule.get("Status", "") != "Enabled" || needs_tag || !overlaps) return {};
+  if (rule.get("Expiration.Days", 0) > 0 || !rule.get("Expiration.Date", "").empty()) {
+    return "deletes objects by age";
+  }
+  for (const auto& [kind, action] : rule) {
+    if (kind == "Transition" && is_archive_class(action.get("StorageClass", ""))) {
+      return "moves objects to an archive storage class";
+    }
+  }
+  return {};
+}
+
+// The parameters and elements of a paginated listing.
+struct S3Listing {
+  const char* root;
+  // Returns the query for a page. `previous` is the page before it, or empty.
+  std::string (*query)(const std::string& prefix, const Xml& previous);
+};
+
+// "name=VALUE&" if the page has the element.
+std::string marker_of(const Xml& page, const char* element, std::string_view name) {
+  const std::string value = page.get(element, "");
+  return value.empty() ? "" : fmt::format("{}={}&", name, escaped(value));
+}
+
+// ListObjectsV2.
+constexpr S3Listing kCurrentObjects{
+    .root = "ListBucketResult", .query = [](const std::string& prefix, const Xml& previous) {
+      return marker_of(previous, "NextContinuationToken", "continuation-token") +
+             "delimiter=%2F&list-type=2&prefix=" + escaped(prefix);
+    }};
+// ListObjectVersions. The versions of an object come newest first.
+constexpr S3Listing kAllVersions{
+    .root = "ListVersionsResult", .query = [](const std::string& prefix, const Xml& previous) {
+      return fmt::format("delimiter=%2F&{}prefix={}&{}versions=",
+                         marker_of(previous, "NextKeyMarker", "key-marker"), escaped(prefix),
+                         marker_of(previous, "NextVersionIdMarker", "version-id-marker"));
+    }};
 
 class S3Store final : public BackupStore {
  public:
@@ -162,6 +221,11 @@ class S3Store final : public BackupStore {
   Result<void> put(const std::string& name, Bytes bytes) override;
   Result<void> remove(const std::string& name) override;
   Result<TimeUs> now() override;
+  Result<StorePolicy> policy() override;
+  Result<void> lock(const std::string& name, TimeUs until) override;
+  Result<void> include_old_versions() override;
+  OldVersion get_old_version(const std::string& name,
+                             const std::function<bool(Bytes)>& is_intact) override;
 
  private:
   // "https://host", and the bucket where that is not a part of the host.
@@ -188,8 +252,14 @@ class S3Store final : public BackupStore {
   [[nodiscard]] Result<std::vector<std::byte>> send(const S3Request& request);
   // Calls `visit` with each element of the pages that list a folder.
   [[nodiscard]] Result<void> walk(
-      const std::string& prefix,
+      const S3Listing& listing, const std::string& prefix,
       const std::function<Result<void>(const std::string&, const Xml&)>& visit);
+  // Reads an element of a listing.
+  [[nodiscard]] Result<StoredObject> listed_object(const Xml& element) const;
+  // Reads a subresource of the bucket, such as "lifecycle". Empty if the bucket has none, or the
+  // store does not know it.
+  [[nodiscard]] Result<Xml> bucket_setting(const std::string& name);
+  [[nodiscard]] std::vector<std::string> lifecycle_warnings();
 
   S3Options options_;
   const std::atomic<bool>& stop_;
@@ -197,6 +267,12 @@ class S3Store final : public BackupStore {
   std::unique_ptr<CURL, void (*)(CURL*)> curl_{nullptr, curl_easy_cleanup};
   // A request has got a reply.
   bool reached_ = false;
+  bool old_versions_ = false;
+  // What replies to writes have shown: the object got a version id, or a date of expiry.
+  bool versioned_ = false;
+  bool expires_ = false;
+  // GOVERNANCE or COMPLIANCE, from the bucket's default retention.
+  std::string lock_mode_;
 };
 
 std::string S3Store::bucket_url() const {
@@ -307,6 +383,10 @@ Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
   if (reply.status == 404) {
     return request.name.empty() ? not_understood() : Error(Errc::kNotFound, what + " is missing");
   }
+  if (reply.code == "InvalidObjectState") {
+    return {Errc::kUnsupported,
+            what + " is in an archive storage class; retrieve it first (aws s3api restore-object)"};
+  }
   const std::chrono::microseconds ahead(own_time() -
                                         http_time(header("Date")).value_or(own_time()));
   const bool refused = reply.status == 400 || reply.status == 401 || reply.status == 403;
@@ -354,53 +434,65 @@ Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
 }
 
 Result<void> S3Store::walk(
-    const std::string& prefix,
+    const S3Listing& listing, const std::string& prefix,
     const std::function<Result<void>(const std::string&, const Xml&)>& visit) {
-  const std::string query = "delimiter=%2F&list-type=2&prefix=" + escaped(prefix);
-  std::string token;
-  do {
-    const std::string from = token.empty() ? "" : "continuation-token=" + escaped(token) + "&";
-    TRY_ASSIGN(body, send({.method = "GET", .query = from + query}));
+  const std::string first = listing.query(prefix, Xml());
+  std::string query = first;
+  while (true) {
+    TRY_ASSIGN(body, send({.method = "GET", .query = query}));
     const Xml tree = parse_xml(body);
-    const auto page = tree.get_child_optional("ListBucketResult");
+    const auto page = tree.get_child_optional(listing.root);
     if (!page) return std::unexpected(not_understood());
     for (const auto& [kind, element] : *page) TRY(visit(kind, element));
     if (page->get("IsTruncated", "") != "true") return {};
-    const std::string last = std::exchange(token, page->get("NextContinuationToken", ""));
-    if (token == last) break;
-  } while (!token.empty());
-  // A part of the list must not pass for all of it.
-  return std::unexpected(not_understood());
+    const std::string last = std::exchange(query, listing.query(prefix, *page));
+    // A part of the list must not pass for all of it.
+    if (query == last || query == first) return std::unexpected(not_understood());
+  }
+}
+
+Result<StoredObject> S3Store::listed_object(const Xml& element) const {
+  const auto bytes = whole_number(element.get("Size", ""));
+  const auto written = parse_calendar_time(element.get("LastModified", ""));
+  if (!bytes || !written) return std::unexpected(not_understood());
+  // Other replies have whole seconds only.
+  return StoredObject{.bytes = *bytes,
+                      .written = *written - *written % 1'000'000,
+                      .archived = is_archive_class(element.get("StorageClass", ""))};
 }
 
 Result<StoredObjects> S3Store::list(std::string_view folder) {
   const std::string prefix = fmt::format("{}{}/", options_.prefix, folder);
   StoredObjects objects;
-  TRY(walk(prefix, [&](const std::string& kind, const Xml& element) -> Result<void> {
-    if (kind != "Contents") return {};
+  const auto add = [&](const std::string& kind, const Xml& element) -> Result<void> {
+    if (kind != "Contents" && kind != "Version") return {};
     const std::string key = element.get("Key", "");
-    const auto bytes = whole_number(element.get("Size", ""));
-    const auto written = parse_calendar_time(element.get("LastModified", ""));
-    if (!key.starts_with(prefix) || !bytes || !written) return std::unexpected(not_understood());
-    // Other replies have whole seconds only.
-    objects[key.substr(prefix.size())] = {.bytes = *bytes,
-                                          .written = *written - *written % 1'000'000};
+    if (!key.starts_with(prefix)) return std::unexpected(not_understood());
+    TRY_ASSIGN(object, listed_object(element));
+    object.deleted = kind == "Version" && element.get("IsLatest", "") != "true";
+    StoredObject& known = objects.try_emplace(key.substr(prefix.size()), object).first->second;
+    known.bytes = object.bytes;
+    known.archived = known.archived && object.archived;
     return {};
-  }));
+  };
+  TRY(walk(kCurrentObjects, prefix, add));
+  if (old_versions_) TRY(walk(kAllVersions, prefix, add));
   return objects;
 }
 
 Result<std::vector<std::string>> S3Store::folders() {
-  std::vector<std::string> names;
-  TRY(walk(options_.prefix, [&](const std::string& kind, const Xml& element) -> Result<void> {
+  std::set<std::string> names;
+  const auto add = [&](const std::string& kind, const Xml& element) -> Result<void> {
     if (kind != "CommonPrefixes") return {};
     std::string path = element.get("Prefix", "");
     if (!path.starts_with(options_.prefix) || !path.ends_with('/')) return {};
     path.pop_back();
-    names.push_back(path.substr(std::min(path.size(), options_.prefix.size())));
+    names.insert(path.substr(std::min(path.size(), options_.prefix.size())));
     return {};
-  }));
-  return names;
+  };
+  TRY(walk(kCurrentObjects, options_.prefix, add));
+  if (old_versions_) TRY(walk(kAllVersions, options_.prefix, add));
+  return std::vector<std::string>(names.begin(), names.end());
 }
 
 Result<StoredObject> S3Store::find(const std::string& name) {
@@ -408,7 +500,9 @@ Result<StoredObject> S3Store::find(const std::string& name) {
   const auto bytes = whole_number(header("Content-Length"));
   const auto written = http_time(header("Last-Modified"));
   if (!bytes || !written) return std::unexpected(not_understood());
-  return StoredObject{.bytes = *bytes, .written = *written};
+  return StoredObject{.bytes = *bytes,
+                      .written = *written,
+                      .archived = is_archive_class(header("x-amz-storage-class"))};
 }
 
 Result<std::vector<std::byte>> S3Store::get(const std::string& name) {
@@ -419,6 +513,9 @@ Result<void> S3Store::put(const std::string& name, Bytes bytes) {
   const std::string md5 = digest("MD5", bytes);
   // After a lost reply the same bytes are written again, which does no harm.
   TRY(send({.method = "PUT", .name = name, .body = bytes, .md5 = md5}));
+  const std::string version = header("x-amz-version-id");
+  versioned_ = versioned_ || (!version.empty() && version != "null");
+  expires_ = expires_ || !header("x-amz-expiration").empty();
   if (header("ETag").contains(as_hex(md5))) return {};
   // With some kinds of encryption the tag is not the MD5.
   TRY_ASSIGN(kept, get(name));
@@ -439,6 +536,110 @@ Result<TimeUs> S3Store::now() {
   const auto time = http_time(header("Date"));
   if (time && parse_xml(body).count("ListBucketResult") > 0) return *time;
   return std::unexpected(not_understood());
+}
+
+Result<Xml> S3Store::bucket_setting(const std::string& name) {
+  const auto body = send({.method = "GET", .query = name + "="});
+  if (body) return parse_xml(*body);
+  const Errc code = body.error().code();
+  if (code == Errc::kProtocol || code == Errc::kIo) return Xml();
+  return std::unexpected(body.error());
+}
+
+// A key that may not read these settings gets only the warning that follows from its writes.
+std::vector<std::string> S3Store::lifecycle_warnings() {
+  std::vector<std::string> warnings;
+  const auto warn = [&](std::string_view rule, std::string_view harm) {
+    warnings.push_back(fmt::format(
+        "{} of the bucket {}, but a restore also needs the old objects that a backup reuses; "
+        "exclude {} from it",
+        rule, harm, place("")));
+  };
+  const Xml lifecycle = bucket_setting("lifecycle").value_or(Xml());
+  for (const auto& [kind, rule] : child_of(lifecycle, "LifecycleConfiguration")) {
+    const std::string_view harm = harm_of_rule(rule, options_.prefix);
+    if (!harm.empty()) warn(fmt::format("the lifecycle rule '{}'", rule.get("ID", "")), harm);
+  }
+  if (warnings.empty() && expires_) warn("a lifecycle rule", "deletes objects by age");
+  return warnings;
+}
+
+Result<StorePolicy> S3Store::policy() {
+  constexpr TimeUs kDayUs = TimeUs{24} * 3600 * 1'000'000;
+  StorePolicy policy{.warnings = lifecycle_warnings()};
+  // Object Lock requires versioning.
+  if (!versioned_) return policy;
+  const auto setting = bucket_setting("object-lock");
+  if (!setting) {
+    if (setting.error().code() == Errc::kCancelled) return std::unexpected(setting.error());
+    policy.warnings.push_back(fmt::format(
+        "the Object Lock settings of the bucket cannot be read, so no locks are extended: {}. The "
+        "key needs s3:GetBucketObjectLockConfiguration",
+        setting.error().message()));
+    return policy;
+  }
+  const Xml rule = child_of(*setting, "ObjectLockConfiguration.Rule.DefaultRetention");
+  const TimeUs days = rule.get("Days", TimeUs{0}) + 366 * rule.get("Years", TimeUs{0});
+  lock_mode_ = rule.get("Mode", "");
+  if (days > 0) policy.lock_us = days * kDayUs;
+  return policy;
+}
+
+Result<void> S3Store::lock(const std::string& name, TimeUs until) {
+  constexpr TimeUs kSecondUs = 1'000'000;
+  TRY(send({.method = "HEAD", .name = name}));
+  const auto current = parse_calendar_time(header("x-amz-object-lock-retain-until-date"));
+  if (current && *current >= until) return {};
+  // The mode of an active lock cannot be changed.
+  const std::string mode = header("x-amz-object-lock-mode");
+  const bool is_active = current && *current > http_time(header("Date")).value_or(0);
+  const std::string text =
+      fmt::format(R"(<Retention xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Mode>{}</Mode>)"
+                  "<RetainUntilDate>{}</RetainUntilDate></Retention>",
+                  is_active ? mode : lock_mode_,
+                  rfc3339((until + kSecondUs - 1) / kSecondUs * kSecondUs, Zone::kUtc));
+  const Bytes body = std::as_bytes(std::span(text));
+  TRY(send({.method = "PUT",
+            .name = name,
+            .query = "retention=",
+            .body = body,
+            .md5 = digest("MD5", body)}));
+  return {};
+}
+
+Result<void> S3Store::include_old_versions() {
+  const auto body = send(
+      {.method = "GET", .query = "max-keys=1&prefix=" + escaped(options_.prefix) + "&versions="});
+  old_versions_ = body && parse_xml(*body).count(kAllVersions.root) > 0;
+  // Other errors mean that the store has no versions.
+  if (body || body.error().code() == Errc::kProtocol || body.error().code() == Errc::kIo) return {};
+  return fail(body.error().code(),
+              fmt::format("deleted backups cannot be looked for: {}. In a bucket with versioning "
+                          "the key needs s3:ListBucketVersions and s3:GetObjectVersion",
+                          body.error().message()));
+}
+
+S3Store::OldVersion S3Store::get_old_version(const std::string& name,
+                                             const std::function<bool(Bytes)>& is_intact) {
+  if (!old_versions_) return std::nullopt;
+  const std::string key = options_.prefix + name;
+  std::vector<std::string> ids;
+  TRY(walk(kAllVersions, key, [&](const std::string& kind, const Xml& element) -> Result<void> {
+    if (kind == "Version" && element.get("Key", "") == key &&
+        element.get("IsLatest", "") != "true") {
+      ids.push_back(element.get("VersionId", ""));
+    }
+    return {};
+  }));
+  std::optional<Error> unreadable;
+  // The oldest first: an attacker can only add newer ones.
+  for (const std::string& id : ids | std::views::reverse) {
+    auto bytes = send({.method = "GET", .name = name, .query = "versionId=" + escaped(id)});
+    if (bytes && is_intact(*bytes)) return *std::move(bytes);
+    if (!bytes && !unreadable) unreadable = bytes.error();
+  }
+  if (unreadable) return std::unexpected(*unreadable);
+  return std::nullopt;
 }
 
 }  // namespace

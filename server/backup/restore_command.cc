@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -43,6 +44,8 @@ namespace {
 struct Chosen {
   std::string cluster;
   schema::BackupRecord backup;
+  // Only noncurrent versions of its file exist.
+  bool deleted = false;
 };
 
 Result<std::string> choose_cluster(const RestoreRequest& request, net::BackupStore& store) {
@@ -88,19 +91,22 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
   }
   TRY_ASSIGN(cluster, choose_cluster(request, store));
   net::BackupFolder folder(store, cluster);
-  TRY_ASSIGN(names, folder.backups());
+  TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
   std::size_t incomplete = 0;
-  for (const std::string& name : names) {
+  for (const auto& [name, file] : files | std::views::reverse) {
     auto read = folder.backup(name);
     // Names begin with the time: a damaged backup after `until` does not matter.
     const bool is_later =
         until && (read ? read->moment_us() > *until
                        : name.substr(0, name.find('-')) > net::backup_time(*until));
     if (is_later) continue;
+    // The operator has deleted a damaged file, as 'logctl backup verify' advises.
+    if (!read && file.deleted && read.error().code() == Errc::kCorrupt) continue;
     if (!read) return explain_damage(read.error());
     schema::BackupRecord& backup = *read;
     if (request.incomplete || net::is_complete(backup)) {
-      return Chosen{.cluster = std::move(cluster), .backup = std::move(backup)};
+      return Chosen{
+          .cluster = std::move(cluster), .backup = std::move(backup), .deleted = file.deleted};
     }
     ++incomplete;
     parts.remark(
@@ -211,7 +217,10 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreParts& part
   // A signal ends the process.
   const std::atomic<bool> never = false;
   TRY_ASSIGN(store, net::open_store(request.url, never));
+  if (const auto all = store->include_old_versions(); !all) parts.remark(all.error().message());
   TRY_ASSIGN(chosen, choose(request, parts, *store));
+  if (chosen.deleted)
+    parts.remark("this backup was deleted; it is read from the bucket's versions");
   const schema::BackupRecord& backup = chosen.backup;
   TRY(net::check_record(backup));
   TRY_ASSIGN(cluster, make_cluster_id(request, parts, backup));
@@ -221,14 +230,16 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreParts& part
                           rfc3339(backup.moment_us(), Zone::kLocal), grouped(backup.records()),
                           human_bytes(backup.bytes()), chosen.cluster));
   TRY(check_room(request, parts, backup));
+  net::BackupFolder folder(*store, chosen.cluster);
   if (request.dry_run) {
+    const auto present = net::PresenceCheck(folder).check(backup);
+    if (!present) return explain_damage(present.error());
     parts.print("dry run: nothing was changed\n");
     return {};
   }
   TRY_ASSIGN(root, storage::open_posix_directory(parts.data));
   TRY(check_restorable(*root));
   TRY_ASSIGN(lock, root->lock());
-  net::BackupFolder folder(*store, chosen.cluster);
   TokenFile token_file(*root, parts.data);
   net::ProgressMeter meter(
       "restored", parts.progress ? net::ProgressMeter::kOnTerminal : net::ProgressMeter::kInFile,

@@ -20,6 +20,8 @@ import tempfile
 import threading
 import time
 
+from s3_policies import Policies
+
 ROOT = pathlib.Path(__file__).parents[2]
 KEY, SECRET, READER = "lignum", "s3cret/with+signs", "reader"
 findings = []
@@ -179,6 +181,8 @@ def main():
                      "LIGNUM_BACKUP_ENV": str(folder / "backup.env")}
             check_messages(programs, folder, good)
             check_long_lists(programs, port, good)
+            (folder / "policies").mkdir()
+            Policies(programs, folder / "policies", port, good, expect, findings).run()
             proxy = Proxy(port)
             good |= {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{proxy.port}",
                      "LIGNUM_TEST_STORE": "s3://backups/lignum"}
