@@ -37,8 +37,21 @@ constexpr int kZstdWindowLogMax = 24;
 
 using Output = std::vector<std::byte>;
 
+// How many compressed streams the input may consist of.
+enum class Frames : std::uint8_t { kOne, kSeveral };
+
+std::unexpected<Error> damaged(std::string_view format, std::string_view what) {
+  return fail(Errc::kCorrupt, std::string(format) + " data: " + std::string(what));
+}
+
 std::unexpected<Error> damaged(Codec codec, std::string_view what) {
-  return fail(Errc::kCorrupt, std::string(codec_name(codec)) + " records: " + std::string(what));
+  return damaged(codec_name(codec), what);
+}
+
+constexpr std::string_view kTruncated = "the end is missing";
+
+std::string trailing_text(std::size_t bytes) {
+  return std::to_string(bytes) + " unexpected bytes follow the end of the compressed stream";
 }
 
 // Output of unknown length. Grows by doubling, up to one byte more than the limit: that byte shows
@@ -98,9 +111,15 @@ Result<Output> gzip(Bytes bytes) {
   return output;
 }
 
-Result<Output> gunzip(Bytes bytes, std::size_t bytes_max) {
+bool starts_gzip_member(Bytes bytes) {
+  return bytes.size() >= 2 && bytes[0] == std::byte{0x1F} && bytes[1] == std::byte{0x8B};
+}
+
+// `window_bits` selects the header, as for inflateInit2().
+Result<Output> inflate_all(Bytes bytes, int window_bits, Frames frames, std::size_t bytes_max) {
+  const std::string_view format = window_bits == kGzipWindowBits ? "gzip" : "deflate";
   z_stream stream{};
-  if (inflateInit2(&stream, kGzipWindowBits) != Z_OK) {
+  if (inflateInit2(&stream, window_bits) != Z_OK) {
     return fail(Errc::kInternal, "zlib: inflateInit2 failed");
   }
   const std::unique_ptr<z_stream, int (*)(z_stream*)> end(&stream, inflateEnd);
@@ -117,10 +136,15 @@ Result<Output> gunzip(Bytes bytes, std::size_t bytes_max) {
     if (output.too_large()) {
       return output.refuse(Codec::kGzip);
     }
+    if (result == Z_STREAM_END && frames == Frames::kSeveral &&
+        starts_gzip_member(bytes.last(stream.avail_in))) {
+      result = inflateReset(&stream);
+    }
   }
-  if (result != Z_STREAM_END || stream.avail_in != 0) {
-    return damaged(Codec::kGzip, stream.msg != nullptr ? stream.msg : "the stream does not end");
+  if (result != Z_STREAM_END) {
+    return damaged(format, stream.msg != nullptr ? stream.msg : kTruncated);
   }
+  if (stream.avail_in != 0) return damaged(format, trailing_text(stream.avail_in));
   return output.finish();
 }
 
@@ -192,7 +216,7 @@ Result<Output> lz4(Bytes bytes) {
   return output;
 }
 
-Result<Output> unlz4(Bytes bytes, std::size_t bytes_max) {
+Result<Output> unlz4(Bytes bytes, Frames frames, std::size_t bytes_max) {
   LZ4F_dctx* raw = nullptr;
   if (LZ4F_isError(LZ4F_createDecompressionContext(&raw, LZ4F_VERSION)) != 0U) {
     return fail(Errc::kInternal, "lz4: no decompression context");
@@ -217,9 +241,10 @@ Result<Output> unlz4(Bytes bytes, std::size_t bytes_max) {
     if (hint == 0 && bytes.empty()) {
       return output.finish();
     }
-    if (hint == 0 || (produced == 0 && consumed == 0)) {
-      return damaged(Codec::kLz4, "not exactly one frame");
+    if (hint == 0 && frames == Frames::kOne) {
+      return damaged(Codec::kLz4, trailing_text(bytes.size()));
     }
+    if (produced == 0 && consumed == 0) return damaged(Codec::kLz4, kTruncated);
   }
 }
 
@@ -234,7 +259,7 @@ Result<Output> zstd(Bytes bytes, int level) {
   return output;
 }
 
-Result<Output> unzstd(Bytes bytes, std::size_t bytes_max) {
+Result<Output> unzstd(Bytes bytes, Frames frames, std::size_t bytes_max) {
   const std::unique_ptr<ZSTD_DCtx, std::size_t (*)(ZSTD_DCtx*)> context(ZSTD_createDCtx(),
                                                                         ZSTD_freeDCtx);
   if (!context || ZSTD_isError(ZSTD_DCtx_setParameter(context.get(), ZSTD_d_windowLogMax,
@@ -258,10 +283,30 @@ Result<Output> unzstd(Bytes bytes, std::size_t bytes_max) {
     if (hint == 0 && in.pos == in.size) {
       return output.finish();
     }
-    if (hint == 0 || (out.pos == 0 && in.pos == before)) {
-      return damaged(Codec::kZstd, "not exactly one frame");
+    if (hint == 0 && frames == Frames::kOne) {
+      return damaged(Codec::kZstd, trailing_text(in.size - in.pos));
     }
+    if (out.pos == 0 && in.pos == before) return damaged(Codec::kZstd, kTruncated);
   }
+}
+
+Result<Output> decompress_frames(Codec codec, Bytes bytes, Frames frames, std::size_t bytes_max) {
+  switch (codec) {
+    case Codec::kNone:
+      if (bytes.size() > bytes_max) {
+        return BoundedOutput(0, bytes_max).refuse(codec);
+      }
+      return Output(bytes.begin(), bytes.end());
+    case Codec::kGzip:
+      return inflate_all(bytes, kGzipWindowBits, frames, bytes_max);
+    case Codec::kSnappy:
+      return unsnap(bytes, bytes_max);
+    case Codec::kLz4:
+      return unlz4(bytes, frames, bytes_max);
+    case Codec::kZstd:
+      return unzstd(bytes, frames, bytes_max);
+  }
+  return fail(Errc::kInternal, "unknown codec");
 }
 
 }  // namespace
@@ -312,22 +357,19 @@ std::size_t decompressed_bytes(Bytes bytes, std::size_t bytes_max) {
 }
 
 Result<std::vector<std::byte>> decompress(Codec codec, Bytes bytes, std::size_t bytes_max) {
-  switch (codec) {
-    case Codec::kNone:
-      if (bytes.size() > bytes_max) {
-        return BoundedOutput(0, bytes_max).refuse(codec);
-      }
-      return Output(bytes.begin(), bytes.end());
-    case Codec::kGzip:
-      return gunzip(bytes, bytes_max);
-    case Codec::kSnappy:
-      return unsnap(bytes, bytes_max);
-    case Codec::kLz4:
-      return unlz4(bytes, bytes_max);
-    case Codec::kZstd:
-      return unzstd(bytes, bytes_max);
-  }
-  return fail(Errc::kInternal, "unknown codec");
+  return decompress_frames(codec, bytes, Frames::kOne, bytes_max);
+}
+
+Result<std::vector<std::byte>> decompress_concatenated(Codec codec, Bytes bytes,
+                                                       std::size_t bytes_max) {
+  return decompress_frames(codec, bytes, Frames::kSeveral, bytes_max);
+}
+
+Result<std::vector<std::byte>> decompress_deflate(Bytes bytes, std::size_t bytes_max) {
+  // RFC 1950, section 2.2: the method is 8, and the two header bytes are a multiple of 31.
+  const std::uint16_t header = bytes.size() < 2 ? 0 : load_be<std::uint16_t>(bytes, 0);
+  const bool has_header = (header & 0x0F00U) == 0x0800U && header % 31 == 0;
+  return inflate_all(bytes, has_header ? MAX_WBITS : -MAX_WBITS, Frames::kOne, bytes_max);
 }
 
 }  // namespace lignum

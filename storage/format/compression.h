@@ -47,4 +47,16 @@ enum class Codec : std::uint8_t { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, k
 [[nodiscard]] Result<std::vector<std::byte>> decompress(Codec codec, Bytes bytes,
                                                         std::size_t bytes_max);
 
+// As decompress(), but accepts several gzip members (RFC 1952, section 2.2) or zstd or lz4 frames
+// in a row, as the command-line tools do. `bytes_max` applies to their sum.
+//
+// Not for record batches: consumers receive them unchanged, and librdkafka reads only the first
+// gzip member of one.
+[[nodiscard]] Result<std::vector<std::byte>> decompress_concatenated(Codec codec, Bytes bytes,
+                                                                     std::size_t bytes_max);
+
+// Decompresses one deflate stream, with a zlib header (RFC 1950) or raw (RFC 1951): HTTP clients
+// send both as "deflate". Fails as decompress().
+[[nodiscard]] Result<std::vector<std::byte>> decompress_deflate(Bytes bytes, std::size_t bytes_max);
+
 }  // namespace lignum

@@ -80,6 +80,35 @@ TEST(Compression, EveryCutIsNoticed) {
   }
 }
 
+TEST(Compression, ConcatenatedFramesAreReadOnlyOnRequest) {
+  std::mt19937_64 random(6);
+  for (const Codec codec : {Codec::kGzip, Codec::kLz4, Codec::kZstd}) {
+    SCOPED_TRACE(codec_name(codec));
+    std::vector<std::byte> plain;
+    std::vector<std::byte> joined;
+    std::size_t last_begins = 0;
+    for (const std::size_t count : {4096UL, 0UL, 70000UL, 100UL}) {
+      const auto part = sample(random, count);
+      const auto small = *compress(codec, part);
+      last_begins = joined.size();
+      plain.insert(plain.end(), part.begin(), part.end());
+      joined.insert(joined.end(), small.begin(), small.end());
+    }
+    EXPECT_EQ(decompress_concatenated(codec, joined, plain.size()), plain);
+    EXPECT_EQ(errc_of(decompress_concatenated(codec, joined, plain.size() - 1)), Errc::kTooLarge);
+    EXPECT_EQ(errc_of(decompress(codec, joined, plain.size())), Errc::kCorrupt);
+    for (std::size_t cut = last_begins + 1; cut < joined.size(); ++cut) {
+      ASSERT_EQ(errc_of(decompress_concatenated(codec, Bytes(joined).first(cut), plain.size())),
+                Errc::kCorrupt)
+          << "cut at " << cut;
+    }
+    for (int extra = 0; extra < 20; ++extra) {
+      joined.push_back(std::byte{'x'});
+      ASSERT_EQ(errc_of(decompress_concatenated(codec, joined, plain.size())), Errc::kCorrupt);
+    }
+  }
+}
+
 TEST(Compression, GarbageIsRefusedAndNeverOverruns) {
   std::mt19937_64 random(5);
   for (int round = 0; round < 2000; ++round) {
