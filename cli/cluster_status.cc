@@ -202,6 +202,11 @@ std::string remarks(const std::vector<NodeView>& nodes, const std::vector<GroupV
     text += line + ": check the time service there (timedatectl)\n";
   }
   if (const std::string open = open_nodes(nodes); !open.empty()) text += open + "\n";
+  for (const NodeView& node : nodes) {
+    const NodeCertificateStat* const certificate = certificate_of(node);
+    if (certificate == nullptr || certificate->trouble.empty()) continue;
+    text += fmt::format("node {}: {}\n", node.member.node.value(), certificate->trouble);
+  }
   for (const std::string& line : backup_lines(nodes)) text += line + "\n";
   const auto starting = std::ranges::count_if(groups, &GroupView::starting);
   if (starting > 0) text += fmt::format("{} new groups are starting\n", starting);
@@ -230,7 +235,10 @@ ExitCode show_status(const Session& session, const std::vector<ClusterMember>& m
   }
   const bool all_led = std::ranges::all_of(
       groups, [](const GroupView& group) { return group.leader || group.starting; });
-  return all_led && all_up && spare >= 0 ? ExitCode::kOk : ExitCode::kUnhealthy;
+  const bool all_valid = std::ranges::all_of(nodes, [](const NodeView& node) {
+    return certificate_of(node) == nullptr || certificate_of(node)->valid;
+  });
+  return all_led && all_up && all_valid && spare >= 0 ? ExitCode::kOk : ExitCode::kUnhealthy;
 }
 
 }  // namespace

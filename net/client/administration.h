@@ -47,6 +47,16 @@ struct NodeBackupStat {
   std::string missing, trouble, progress;
 };
 
+// The certificate chain that a node presents to HTTPS and Kafka clients.
+struct NodeCertificateStat {
+  // Until its first certificate expires; negative: since then.
+  std::chrono::milliseconds remaining{0};
+  // False if it has expired or is not valid yet.
+  bool valid = false;
+  // What the operator has to do. Empty: nothing.
+  std::string trouble;
+};
+
 struct NodeStat {
   std::string cluster_id;  // hexadecimal
   NodeId node;
@@ -69,6 +79,8 @@ struct NodeStat {
   std::vector<NodeGroupStat> groups;
   // Empty if the node has no setting backup.to.
   std::optional<NodeBackupStat> backup{};
+  // Empty while the node has none.
+  std::optional<NodeCertificateStat> certificate{};
 };
 
 struct ClusterMember {

@@ -110,6 +110,12 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.insecure = reply.insecure();
   stat.appended_records = reply.appended_records();
   stat.appended_bytes = reply.appended_bytes();
+  if (reply.has_certificate()) {
+    const wire::CertificateStatus& certificate = reply.certificate();
+    stat.certificate = {.remaining = std::chrono::milliseconds(certificate.remaining_ms()),
+                        .valid = certificate.valid(),
+                        .trouble = certificate.trouble()};
+  }
   if (reply.has_backup()) {
     const wire::BackupStatus& backup = reply.backup();
     stat.backup = {.to = backup.to(),

@@ -129,6 +129,12 @@ std::size_t groups_held(const NodeView& node) {
       }));
 }
 
+const NodeCertificateStat* certificate_of(const NodeView& node) {
+  if (!node.stat) return nullptr;
+  const std::optional<NodeCertificateStat>& certificate = node.stat->certificate;
+  return certificate ? &*certificate : nullptr;
+}
+
 const NodeBackupStat* backup_of(const NodeView& node) {
   if (!node.stat) return nullptr;
   const std::optional<NodeBackupStat>& backup = node.stat->backup;
@@ -271,6 +277,12 @@ namespace json = boost::json;
 
 namespace {
 
+json::object json_certificate(const NodeCertificateStat& certificate) {
+  return {{"remaining_ms", certificate.remaining.count()},
+          {"valid", certificate.valid},
+          {"trouble", certificate.trouble}};
+}
+
 json::object json_backup(const NodeBackupStat& backup) {
   return {{"to", backup.to},
           {"every_ms", backup.every.count()},
@@ -307,6 +319,8 @@ json::object json_cluster(const std::vector<NodeView>& nodes,
       row["version"] = node.stat->version;
       if (const NodeBackupStat* const backup = backup_of(node))
         row["backup"] = json_backup(*backup);
+      if (const NodeCertificateStat* const certificate = certificate_of(node))
+        row["certificate"] = json_certificate(*certificate);
     } else {
       row["error"] = node.stat.error().message();
     }

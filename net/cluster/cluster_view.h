@@ -57,6 +57,9 @@ struct GroupView {
 // there is no such node.
 [[nodiscard]] std::string open_nodes(const std::vector<NodeView>& nodes);
 
+// Null if the node does not answer, or has no certificate yet.
+[[nodiscard]] const NodeCertificateStat* certificate_of(const NodeView& node);
+
 // Null if the node does not answer, or makes no backups.
 [[nodiscard]] const NodeBackupStat* backup_of(const NodeView& node);
 // Returns the report with the newest backup. Null if no node that answers makes backups.

@@ -1,13 +1,16 @@
 #include "net/tls/tls_server.h"
 
+#include <openssl/asn1.h>
 #include <openssl/bio.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <functional>
+#include <limits>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -22,6 +25,7 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
+#include "raft/base/types.h"
 
 namespace lignum::net {
 
@@ -75,7 +79,29 @@ Result<void> use_certificate(SSL_CTX& context, const ClusterKeys::Certificate& c
   return {};
 }
 
+// Returns 0 for a malformed date, which clients reject like an expired one.
+TimeMs unix_ms(const ASN1_TIME* time) {
+  const std::shared_ptr<ASN1_TIME> epoch(ASN1_TIME_set(nullptr, 0), ASN1_TIME_free);
+  int days = 0;
+  int seconds = 0;
+  if (ASN1_TIME_diff(&days, &seconds, epoch.get(), time) != 1) return 0;
+  return (TimeMs{days} * 86'400 + seconds) * 1000;
+}
+
 }  // namespace
+
+ChainValidity validity_of(const std::string& chain) {
+  const std::shared_ptr<BIO> text(BIO_new_mem_buf(chain.data(), static_cast<int>(chain.size())),
+                                  BIO_free);
+  ChainValidity validity{.not_before = 0, .not_after = std::numeric_limits<TimeMs>::max()};
+  while (X509* const each = PEM_read_bio_X509(text.get(), nullptr, nullptr, nullptr)) {
+    validity.not_before = std::max(validity.not_before, unix_ms(X509_get0_notBefore(each)));
+    validity.not_after = std::min(validity.not_after, unix_ms(X509_get0_notAfter(each)));
+    X509_free(each);
+  }
+  ERR_clear_error();
+  return validity;
+}
 
 struct TlsServer::Contexts {
   // Null without keys.

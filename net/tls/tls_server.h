@@ -1,14 +1,25 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_engine.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "raft/base/types.h"
 
 namespace lignum::net {
+
+// The period in which all certificates of a chain are valid, in ms since 1970.
+struct ChainValidity {
+  TimeMs not_before = 0;
+  TimeMs not_after = 0;
+};
+
+// `chain` is in PEM format, and TlsServer::set_certificate() has accepted it. Thread-safe.
+[[nodiscard]] ChainValidity validity_of(const std::string& chain);
 
 // The keys of a server, and the sessions that use them. One port serves encrypted connections and
 // plain text: the first byte tells which one it is.

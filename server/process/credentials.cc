@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <ranges>
 #include <span>
 #include <string>
@@ -18,6 +19,8 @@
 #include <utility>
 #include <vector>
 
+#include "net/proto/cluster.pb.h"
+#include "net/text/quantity_text.h"
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
 #include "net/tls/tls_session.h"
@@ -156,6 +159,28 @@ std::vector<std::string> names_of(const Options& options) {
   return names;
 }
 
+constexpr TimeMs kCertificateDayMs = TimeMs{24} * 3600 * 1000;
+
+// Says what is wrong with the dates of a chain. Empty if nothing is.
+std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
+  const auto date = [](TimeMs time) { return rfc3339(time * 1000, Zone::kUtc); };
+  if (now > validity.not_after) {
+    return fmt::format("expired at {}, so HTTPS and Kafka clients reject it; renew it",
+                       date(validity.not_after));
+  }
+  if (now < validity.not_before) {
+    return fmt::format(
+        "is not valid before {}, so HTTPS and Kafka clients reject it; replace it, or check the "
+        "clock",
+        date(validity.not_before));
+  }
+  // ACME clients renew when a third of the lifetime is left, also if that is only a few days.
+  const TimeMs soon =
+      std::min(14 * kCertificateDayMs, (validity.not_after - validity.not_before) / 5);
+  if (validity.not_after - now > soon) return {};
+  return fmt::format("expires at {}; renew it", date(validity.not_after));
+}
+
 }  // namespace
 
 CertificateKeeper::CertificateKeeper(const Options& options, net::TlsServer& server,
@@ -167,17 +192,49 @@ CertificateKeeper::CertificateKeeper(const Options& options, net::TlsServer& ser
       report_(std::move(report)) {}
 
 Result<void> CertificateKeeper::start(const net::ClusterKeys* keys, TimeMs now) {
+  TRY(refresh(keys, now));
+  check_validity(now);
+  return {};
+}
+
+Result<void> CertificateKeeper::refresh(const net::ClusterKeys* keys, TimeMs now) {
   return certificate_file_.empty() ? sign(keys, now) : read_files();
 }
 
 void CertificateKeeper::on_tick(const net::ClusterKeys* keys, TimeMs now) {
-  const Result<void> done = start(keys, now);
+  const Result<void> done = refresh(keys, now);
   const std::string trouble = done ? "" : done.error().message();
   if (trouble == trouble_ && trouble != reported_) {
     if (!trouble.empty()) report_(trouble + "; the node keeps the certificate that it has");
     reported_ = trouble;
   }
   trouble_ = trouble;
+  check_validity(now);
+}
+
+void CertificateKeeper::check_validity(TimeMs now) {
+  if (!validity_) return;
+  const net::ChainValidity validity = *validity_;
+  std::string warning = validity_warning(validity, now);
+  if (!warning.empty()) {
+    warning = fmt::format("a certificate in tls.certificate '{}' {}", certificate_file_, warning);
+    if (warning != warning_ || now - warned_at_ >= kCertificateDayMs) {
+      report_(warning);
+      warned_at_ = now;
+    }
+  }
+  warning_ = warning;
+  wire::CertificateStatus status;
+  status.set_remaining_ms(validity.not_after - now);
+  status.set_valid(validity.not_before <= now && now <= validity.not_after);
+  status.set_trouble(warning + (warning.empty() || reported_.empty() ? "" : "; ") + reported_);
+  const MutexLock lock(mutex_);
+  status_ = std::move(status);
+}
+
+std::optional<wire::CertificateStatus> CertificateKeeper::status() const {
+  const MutexLock lock(mutex_);
+  return status_;
 }
 
 Result<void> CertificateKeeper::read_files() {
@@ -191,6 +248,7 @@ Result<void> CertificateKeeper::read_files() {
                             key_file_, taken.error().message()));
   }
   used_ = std::move(found);
+  validity_ = net::validity_of(used_.chain);
   return {};
 }
 
@@ -201,6 +259,7 @@ Result<void> CertificateKeeper::sign(const net::ClusterKeys* keys, TimeMs now) {
   TRY_ASSIGN(certificate, keys->sign_certificate(names_, now));
   TRY(server_.set_certificate(certificate));
   signed_at_ = now;
+  validity_ = net::validity_of(certificate.chain);
   return {};
 }
 

@@ -5,10 +5,12 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "net/proto/cluster.pb.h"
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
 #include "net/tls/tls_session.h"
@@ -83,7 +85,10 @@ class NodeKeys {
 // Keeps the certificate that a node shows to foreign programs, such as browsers and curl: the one
 // of the operator, whose files are read again when they change, or one that the cluster signs.
 //
-// Owned by App; used by one thread at a time.
+// It reports a chain that has expired, is not valid yet or expires soon, and serves it all the
+// same.
+//
+// Owned by App; used by one thread at a time, except for status().
 class CertificateKeeper {
  public:
   // `server` outlives the keeper. `report` receives what the operator should know.
@@ -97,10 +102,16 @@ class CertificateKeeper {
   // stays.
   void on_tick(const net::ClusterKeys* keys, TimeMs now);
 
+  // The state at the last tick. Empty while there is no certificate. Any thread may call it.
+  [[nodiscard]] std::optional<wire::CertificateStatus> status() const EXCLUDES(mutex_);
+
  private:
   // Signed certificates are replaced so early that clients never see one that ends soon.
   static constexpr TimeMs kSignEvery = TimeMs{30} * 24 * 3600 * 1000;
 
+  [[nodiscard]] Result<void> refresh(const net::ClusterKeys* keys, TimeMs now);
+  // Sets the status. Reports a warning when it is new, and then once a day.
+  void check_validity(TimeMs now) EXCLUDES(mutex_);
   [[nodiscard]] Result<void> read_files();
   [[nodiscard]] Result<void> sign(const net::ClusterKeys* keys, TimeMs now);
 
@@ -118,6 +129,13 @@ class CertificateKeeper {
   // after the other, so a single failure means nothing.
   std::string trouble_;
   std::string reported_;
+  // Of the chain in use.
+  std::optional<net::ChainValidity> validity_;
+  // The last warning about it, and when that was reported.
+  std::string warning_;
+  TimeMs warned_at_ = 0;
+  mutable Mutex mutex_;
+  std::optional<wire::CertificateStatus> status_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

@@ -73,6 +73,10 @@ void encode_node(const NodeFacts& facts, wire::StatReply& reply) {
   reply.set_insecure(facts.insecure);
   reply.set_cpu_us(facts.cpu_us());
   if (const auto ahead_us = facts.clock_ahead_us()) reply.set_clock_ahead_us(*ahead_us);
+  if (auto certificate = facts.certificate()) {
+    certificate->set_trouble(cut_text(certificate->trouble(), kFailureTextMax));
+    *reply.mutable_certificate() = *std::move(certificate);
+  }
   if (auto backup = facts.backup()) {
     backup->set_missing(cut_text(backup->missing(), kFailureTextMax));
     backup->set_trouble(cut_text(backup->trouble(), kFailureTextMax));

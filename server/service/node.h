@@ -46,6 +46,8 @@ struct NodeFacts {
   std::function<std::string()> cluster_key = [] { return std::string(); };
   // Empty if the node makes no backups.
   std::function<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
+  // Empty while the node has no certificate.
+  std::function<std::optional<wire::CertificateStatus>()> certificate = [] { return std::nullopt; };
 };
 
 // Fills in the status of one group. Its damage and trouble texts together take at most

@@ -61,13 +61,52 @@ TEST_F(CertificateKeeperTest, ReadsFilesAgainAndKeepsTheOldOnesWhileTheNewAreWro
   keeper.on_tick(nullptr, kNow);
   keeper.on_tick(nullptr, kNow);
   EXPECT_THAT(reports, ElementsAre(HasSubstr("the key does not belong to the certificate")));
+  EXPECT_THAT(keeper.status().value().trouble(), HasSubstr("the key does not belong"));
   write("key", fresh.key);
   keeper.on_tick(nullptr, kNow);
   keeper.on_tick(nullptr, kNow);
   EXPECT_EQ(reports.size(), 1U);
+  EXPECT_EQ(keeper.status().value().trouble(), "");
   CertificateKeeper other(options, server, {});
   write("key", "nothing");
   EXPECT_FALSE(other.start(nullptr, kNow));
+}
+
+TEST_F(CertificateKeeperTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
+  constexpr TimeMs kDay = TimeMs{24} * 3600 * 1000;
+  constexpr TimeMs kEnd = kNow + (net::ClusterKeys::kValidDays - 1) * kDay;
+  const auto certificate = keys->sign_certificate({"logs.example"}, kNow).value();
+  write("chain", certificate.chain);
+  write("key", certificate.key);
+  Options options;
+  options.tls_certificate = directory + "/chain";
+  options.tls_key = directory + "/key";
+  CertificateKeeper keeper(options, server,
+                           [this](const std::string& text) { reports.push_back(text); });
+  ASSERT_TRUE(keeper.start(nullptr, kEnd - 14 * kDay - 1));
+  EXPECT_THAT(reports, IsEmpty());
+  for (const TimeMs now : {kEnd - 14 * kDay, kEnd - 13 * kDay - 1, kEnd - 13 * kDay}) {
+    keeper.on_tick(nullptr, now);
+    EXPECT_EQ(keeper.status().value().remaining_ms(), kEnd - now);
+    EXPECT_TRUE(keeper.status().value().valid());
+  }
+  EXPECT_THAT(reports, ElementsAre(HasSubstr("expires at"), HasSubstr("expires at")));
+  keeper.on_tick(nullptr, kEnd + 1);
+  EXPECT_THAT(reports.back(), HasSubstr("expired at"));
+  EXPECT_FALSE(keeper.status().value().valid());
+}
+
+TEST_F(CertificateKeeperTest, CertificateOfTheClusterStaysValidWhenTheClockJumps) {
+  constexpr TimeMs kYear = TimeMs{365} * 24 * 3600 * 1000;
+  CertificateKeeper keeper(Options(), server,
+                           [this](const std::string& text) { reports.push_back(text); });
+  ASSERT_TRUE(keeper.start(keys.get(), kNow));
+  for (const TimeMs now : {kNow + 5 * kYear, kNow - kYear}) {
+    keeper.on_tick(keys.get(), now);
+    EXPECT_TRUE(keeper.status().value().valid());
+    EXPECT_GT(keeper.status().value().remaining_ms(), kYear);
+  }
+  EXPECT_THAT(reports, IsEmpty());
 }
 
 TEST_F(CertificateKeeperTest, RefusesANameThatNoMachineHas) {
