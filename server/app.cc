@@ -355,7 +355,8 @@ NodeFacts App::Impl::node_facts() {
       .set_log_level = [this](std::string_view level) { return change_log_level(level); },
       .make_user_key = mint_user_key,
       .cluster_key = [this] { return keys_.public_key(); },
-      .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; }};
+      .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
+      .certificate = [this] { return certificate_->status(); }};
 }
 
 Result<void> App::Impl::open_http() {
@@ -373,7 +374,8 @@ Result<void> App::Impl::open_http() {
       .node = *services_,
       .latencies = latencies_,
       .strangers = strangers_,
-      .log = front_ends_->access_log()});
+      .log = front_ends_->access_log(),
+      .host_names = settings_.options.tls_names});
   const auto started = http_->start();
   if (started) return {};
   http_.reset();

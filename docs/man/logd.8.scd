@@ -35,7 +35,7 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 
 *--http* _HOST:PORT_ (*LOGD_HTTP*, _http_)
 	Address to serve HTTP on: streams for any language, metrics, and a web page. *off* for none.
-	Default: 127.0.0.1:7402 if *--listen* has port 7400, else none.
+	Default: port 7402 on the host of *--listen* if that has port 7400, else none.
 
 *--data* _DIR_ (*LOGD_DATA*, _data_)
 	Data directory. Default: ./lignum-data. Created if it does not exist.
@@ -84,12 +84,13 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 
 *--tls-certificate* _FILE_ (*LOGD_TLS_CERTIFICATE*, _tls.certificate_), *--tls-key* _FILE_ (*LOGD_TLS_KEY*, _tls.key_)
 	The certificate that browsers, curl and other foreign programs get, with its chain, and its key, in PEM
-	format. New files are noticed within seconds. Default: the cluster signs a certificate; *logctl cluster
+	format. New files are noticed within seconds; the node warns before they expire. Default: the cluster signs a certificate; *logctl cluster
 	certificate* prints what programs have to trust then.
 
 *--tls-names* _NAMES_ (*LOGD_TLS_NAMES*, _tls.names_)
 	More names and addresses for the certificate that the cluster signs, with commas between them. It
 	always has localhost, the name of the machine, and the hosts of *--listen*, *--http* and *--advertise*.
+	On a loopback address, HTTP also accepts these names as Host from clients without a login.
 
 *--log-level* _LEVEL_ (*LOGD_LOG_LEVEL*, _log.level_)
 	trace, debug, info, warn or error. Default: info.

@@ -160,9 +160,7 @@ Result<void> read_lines(std::string_view body, const intake::InputOptions& optio
 // How the records of a body are written.
 enum class BodyForm : std::uint8_t { kText, kJson, kJsonLines, kOneRecord };
 
-Result<BodyForm> form_of(std::string_view type) {
-  std::string_view media = type.substr(0, type.find(';'));
-  media = media.substr(0, media.find(' '));
+Result<BodyForm> form_of(std::string_view media) {
   if (media == "application/octet-stream") return BodyForm::kOneRecord;
   if (media == "application/json" || media.ends_with("+json")) return BodyForm::kJson;
   for (const std::string_view lines :
@@ -246,11 +244,13 @@ Replied append_records(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(options, input_options(request));
   TRY_ASSIGN(mark, mark_of(request));
   TRY_ASSIGN(create, request.flag("create", true));
-  const std::string type(request.header("content-type"));
   TRY_ASSIGN(body, take_content(request, HttpDoor::kBodyBytesMax));
-  TRY_ASSIGN(records, read_body(body, type, std::move(options)));
+  TRY_ASSIGN(records, read_body(body, request.media_type(), std::move(options)));
   TRY(backend.streams.find(stream, create, backend.client));
   if (records.empty()) return acknowledged(0, {}, false);
+  std::uint64_t bytes = 0;
+  for (const Record& record : records) bytes += bytes_of(record);
+  backend.charge_write(bytes);
   if (mark) {
     TRY_ASSIGN(ack, append_once(backend.client, stream, *mark, records));
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},

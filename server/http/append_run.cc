@@ -125,6 +125,12 @@ Result<wire::StreamInfo> resolve(net::AskingClient& client, const std::string& n
 
 }  // namespace
 
+std::size_t bytes_of(const Record& record) {
+  std::size_t bytes = record.value.size();
+  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
+  return bytes;
+}
+
 Result<void> add_record(BatchBuilder& batch, const Record& record) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const TimeMs wall = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();

@@ -3,6 +3,7 @@
 // Appends on behalf of one HTTP request: many records as they come, or once only.
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -90,6 +91,9 @@ struct OnceAck {
 // kTooLarge if they do not fit into a batch. After any other error the same call may be repeated.
 [[nodiscard]] Result<OnceAck> append_once(net::AskingClient& client, const std::string& stream,
                                           const OnceMark& mark, const std::vector<Record>& records);
+
+// The size of a record's message and fields.
+[[nodiscard]] std::size_t bytes_of(const Record& record);
 
 // Adds a record to a batch; one without a time happened now. Fails as BatchBuilder::add().
 [[nodiscard]] Result<void> add_record(BatchBuilder& batch, const Record& record);

@@ -2,6 +2,7 @@
 
 // What the handlers of all HTTP requests share.
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -135,6 +136,16 @@ class RecentLines {
   Lines older_ GUARDED_BY(mutex_);
 };
 
+// Counts the writes that this node has rejected, for the metrics. Any thread may use it.
+struct Rejections {
+  // Records in Loki and OTLP requests: for a stream that the user may not write, and malformed or
+  // for a stream that cannot be created.
+  std::atomic<std::uint64_t> forbidden_records = 0;
+  std::atomic<std::uint64_t> invalid_records = 0;
+  // Requests of users above their write rate.
+  std::atomic<std::uint64_t> rate_limited_requests = 0;
+};
+
 // What the handler of one request uses.
 struct Backend {
   // A client of the whole cluster, which begins with this node. So every node serves every stream,
@@ -152,6 +163,10 @@ struct Backend {
   AccessLog& log;
   // HTTP connections.
   std::function<std::size_t()> connections;
+  // Counts the decoded records of this request against the user's write rate, as far as they are
+  // larger than its body, which is counted already. Call it once.
+  std::function<void(std::uint64_t bytes)> charge_write;
+  Rejections& rejections;
 
   // The state of this node.
   [[nodiscard]] wire::StatReply stat(const Caller& caller) const {

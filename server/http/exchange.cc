@@ -165,7 +165,9 @@ void Exchange::begin(std::string_view type) {
   begun_ = true;
   // A client that knows no chunks reads until the connection ends.
   if (!terms_.chunks) terms_.keep_alive = false;
-  send(fmt::format("HTTP/1.1 200 OK\r\n{}Content-Type: {}\r\nCache-Control: no-store\r\n{}{}\r\n",
+  // Without X-Accel-Buffering, nginx holds followed records back until its buffer is full.
+  send(fmt::format("HTTP/1.1 200 OK\r\n{}Content-Type: {}\r\nCache-Control: no-store\r\n"
+                   "X-Accel-Buffering: no\r\n{}{}\r\n",
                    date_header(), type, terms_.chunks ? "Transfer-Encoding: chunked\r\n" : "",
                    terms_.keep_alive ? "" : "Connection: close\r\n"),
        false);

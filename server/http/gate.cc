@@ -1,6 +1,7 @@
 #include "server/http/gate.h"
 
 #include <fmt/format.h>
+#include <fnmatch.h>
 #include <openssl/evp.h>
 
 #include <algorithm>
@@ -117,13 +118,41 @@ Result<void> Gate::admit(Exchange& exchange, Right right, Rules rules) const {
   auto login = login_of(request.header("authorization"));
   if (login) exchange.set_login(*login);
   // Strangers do not fill the node's memory, wherever they send a body to.
-  if (right == Right::kNothing && !has_body(request)) return {};
-  if (!login) return std::unexpected(login.error());
-  if (node_.router.users()->empty() && !node_.access.insecure) TRY(check_proxy(request));
-  const Need need{.right = right == Right::kWrite ? Right::kLogin : std::max(right, Right::kLogin)};
-  TRY(check(exchange.caller(), need, rules));
+  const bool is_public = right == Right::kNothing && !has_body(request);
+  if (!is_public) {
+    if (!login) return std::unexpected(login.error());
+    const Need need{.right =
+                        right == Right::kWrite ? Right::kLogin : std::max(right, Right::kLogin)};
+    // First, because a node that has just started learns here that there are users.
+    TRY(check(exchange.caller(), need, rules));
+  }
+  const auto users = node_.router.users();
+  if (!is_public && users->empty() && !node_.access.insecure) TRY(check_proxy(request));
+  // A browser keeps logins by host name, so a rebinding page has none.
+  const bool serves_anybody = users->empty() || node_.access.insecure;
+  if (serves_anybody && exchange.terms().loopback &&
+      acting_user(*users, exchange.caller()) == nullptr) {
+    TRY(check_host(request));
+  }
   // Before the body is read: it takes memory, and many times that once it is unpacked.
   return right == Right::kWrite ? check_writer(request, exchange.caller(), rules) : Result<void>();
+}
+
+Result<void> Gate::check_host(const Request& request) const {
+  const std::string_view host = request.header("host");
+  const std::string name(host.substr(0, host.find(':')));
+  const bool is_address =
+      name.starts_with('[') || name.find_first_not_of("0123456789.") == std::string::npos;
+  if (is_address) return {};
+  const std::string known = "localhost,*.localhost," + host_names_;
+  for (const auto part : known | std::views::split(',')) {
+    const std::string pattern(part.begin(), part.end());
+    if (::fnmatch(pattern.c_str(), name.c_str(), FNM_CASEFOLD) == 0) return {};
+  }
+  return fail(Errc::kPermissionDenied,
+              fmt::format("this node serves clients without a login only as localhost, not as {}; "
+                          "add a user and log in, or add the name to the setting tls.names",
+                          name));
 }
 
 Result<void> Gate::check_writer(const Request& request, const Caller& caller, Rules rules) const {

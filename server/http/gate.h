@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "net/tls/login.h"
 #include "raft/base/error.h"
@@ -30,8 +31,10 @@ enum class Rules : std::uint8_t {
 // Decides who is let in, and what they may do (docs/design/0017-access.md). Any thread may use it.
 class Gate {
  public:
-  // The node outlives it.
-  explicit Gate(const ServiceContext& node) : node_(node) {}
+  // The node outlives it. `host_names` has the form of the setting tls.names: the names besides
+  // localhost under which clients without a login may reach a loopback address.
+  explicit Gate(const ServiceContext& node, std::string host_names = {})
+      : node_(node), host_names_(std::move(host_names)) {}
 
   // Whether a request may be served, judged by its head. `right` is what its address needs. Sets
   // the login of the caller.
@@ -42,11 +45,14 @@ class Gate {
   [[nodiscard]] std::string user_of(const Caller& caller) const;
 
  private:
+  // Rejects DNS rebinding: a web page can make its own host name resolve to 127.0.0.1.
+  [[nodiscard]] Result<void> check_host(const Request& request) const;
   // Whether the caller may append what the request will bring.
   [[nodiscard]] Result<void> check_writer(const Request& request, const Caller& caller,
                                           Rules rules) const;
 
   const ServiceContext& node_;
+  const std::string host_names_;
 };
 
 // Takes the login from the header Authorization: "Basic" with name and key, or "Bearer KEY". Null

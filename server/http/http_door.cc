@@ -80,10 +80,13 @@ std::string lower(std::string_view text) {
   return out;
 }
 
-// "localhost:7402" without its port.
-std::string_view host_of(std::string_view host) {
-  if (host.starts_with('[')) return host.substr(0, host.find(']') + 1);
-  return host.substr(0, host.find(':'));
+// "https://Logs.example:443" and "logs.example" have the same authority.
+std::string authority_of(std::string_view text) {
+  if (const std::size_t scheme = text.find("://"); scheme != std::string_view::npos) {
+    text.remove_prefix(scheme + 3);
+  }
+  if (text.ends_with(":443") || text.ends_with(":80")) text = text.substr(0, text.rfind(':'));
+  return lower(text);
 }
 
 // The client sent something that is not HTTP, and did not just end the connection.
@@ -96,26 +99,25 @@ bool is_malformed(const boost::system::error_code& code) {
 // Any web page can have a browser send requests to this machine, with the login that the browser
 // keeps. Only pages of this door may; others may link to the page, which needs no login. Requests
 // without these headers, such as those for images of older browsers, are GET and change nothing.
-Result<void> check_origin(const Request& request, bool loopback) {
+Result<void> check_origin(const Request& request) {
   const bool is_page = request.path.size() == 1 && request.path.front().empty();
-  if (request.header("sec-fetch-site") == "cross-site" && !is_page) {
+  const std::string_view site = request.header("sec-fetch-site");
+  if (site == "cross-site" && !is_page) {
     return fail(Errc::kPermissionDenied, "pages of other sites may not use this server");
   }
-  const std::string_view host = request.header("host");
   const std::string_view origin = request.header("origin");
-  const std::size_t scheme = origin.find("://");
-  if (!origin.empty() && (scheme == std::string_view::npos || origin.substr(scheme + 3) != host)) {
-    return fail(Errc::kPermissionDenied,
-                fmt::format("pages of {} may not use this server", origin));
+  // A proxy may have replaced Host. Pages cannot set Sec-Fetch-Site, and those of other origins
+  // cannot add X-Forwarded-Host without a preflight request, which is refused.
+  if (origin.empty() || site == "same-origin") return {};
+  for (const std::string_view name : {"host", "x-forwarded-host"}) {
+    if (origin.contains("://") && authority_of(origin) == authority_of(request.header(name))) {
+      return {};
+    }
   }
-  // The name of a page's own site may point to this machine, too.
-  const std::string name = lower(host_of(host));
-  const bool is_address = name.empty() || name.starts_with('[') ||
-                          name.find_first_not_of("0123456789.") == std::string::npos;
-  if (!loopback || is_address || name == "localhost" || name.ends_with(".localhost")) return {};
-  return fail(
-      Errc::kPermissionDenied,
-      fmt::format("this server is localhost, not {}; a proxy must set the header Host", name));
+  return fail(Errc::kPermissionDenied,
+              fmt::format("pages of {} may not use this server; if that is the address of a proxy, "
+                          "it must pass on the header Host, with the port",
+                          origin));
 }
 
 }  // namespace
@@ -131,9 +133,10 @@ class HttpDoor::Impl {
 
   Result<void> start() {
     boost::system::error_code error;
-    const auto address =
-        asio::ip::make_address(options_.host == "localhost" ? "127.0.0.1" : options_.host, error);
-    const tcp::endpoint endpoint(address, options_.port);
+    const auto found =
+        tcp::resolver(io_).resolve(options_.host == "localhost" ? "127.0.0.1" : options_.host,
+                                   std::to_string(options_.port), tcp::resolver::passive, error);
+    const tcp::endpoint endpoint = error ? tcp::endpoint() : found.begin()->endpoint();
     if (!error) acceptor_.open(endpoint.protocol(), error);
     if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
     if (!error) acceptor_.bind(endpoint, error);
@@ -395,7 +398,7 @@ class HttpDoor::Impl {
       request.headers.emplace_back(lower(view_of(field.name_string())), view_of(field.value()));
     }
     TRY(set_target(request, view_of(parser.get().target())));
-    return check_origin(request, loopback_);
+    return check_origin(request);
   }
 
   static Error explain(const boost::system::error_code& error) {

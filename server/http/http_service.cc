@@ -1,5 +1,6 @@
 #include "server/http/http_service.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -77,14 +78,16 @@ class HttpService::Impl {
   void on_tick() { static_cast<void>(clients_.now()); }
 
  private:
-  // False, and a reply, if the user is above the rate. Only what is appended has a large body; what
-  // is read is counted where it is read.
-  [[nodiscard]] bool is_within_rate(Exchange& exchange) const {
+  // False, and a reply, if the user is above the rate. This is the only check of a write, so the
+  // rate never splits one. What is read is counted where it is read.
+  [[nodiscard]] bool is_within_rate(Exchange& exchange) {
     using Flow = RateLimits::Flow;
-    const std::size_t bytes = exchange.request().body.size();
+    const bool writes = right_for(exchange.request()) == Right::kWrite;
     const std::int64_t wait_us =
-        admit_bytes(parts_.node, exchange.caller(), bytes == 0 ? Flow::kRead : Flow::kWrite, bytes);
+        admit_bytes(parts_.node, exchange.caller(), writes ? Flow::kWrite : Flow::kRead,
+                    writes ? exchange.request().body.size() : 0);
     if (wait_us == 0) return true;
+    if (writes) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = (wait_us + 999'999) / 1'000'000;
     Reply reply =
         reply_to(Error(Errc::kOverloaded, "this user is above its rate on this node; retry later"));
@@ -106,6 +109,11 @@ class HttpService::Impl {
     }
     if (!is_within_rate(exchange)) return;
     UserClient client(clients_.now(), gate_, exchange.caller());
+    const std::uint64_t body_bytes = exchange.request().body.size();
+    const auto charge_write = [&](std::uint64_t bytes) {
+      charge_bytes(parts_.node, exchange.caller(), RateLimits::Flow::kWrite,
+                   bytes - std::min(bytes, body_bytes));
+    };
     serve({.client = client,
            .streams = streams_,
            .recent_lines = recent_lines_,
@@ -118,15 +126,18 @@ class HttpService::Impl {
            .gate = gate_,
            .latencies = parts_.latencies,
            .log = parts_.log,
-           .connections = [this] { return door_.connections(); }},
+           .connections = [this] { return door_.connections(); },
+           .charge_write = charge_write,
+           .rejections = rejections_},
           exchange);
   }
 
   const Parts parts_;
   InnerClients& clients_{parts_.clients};
-  const Gate gate_{parts_.node};
+  const Gate gate_{parts_.node, parts_.host_names};
   KnownStreams streams_{parts_.log};
   RecentLines recent_lines_;
+  Rejections rejections_;
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{parts_.node.router, clients_};
   HttpDoor door_;

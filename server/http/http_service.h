@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <string>
 
 #include "raft/base/error.h"
 #include "server/http/gate.h"
@@ -27,6 +28,8 @@ class HttpService {
     const Latencies& latencies;
     Strangers& strangers;
     AccessLog& log;
+    // The setting tls.names; see Gate.
+    std::string host_names;
   };
 
   explicit HttpService(Parts parts);

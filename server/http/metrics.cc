@@ -187,6 +187,31 @@ void add_groups(Families& out, const wire::StatReply& stat) {
   });
 }
 
+void add_rejections(Families& out, const Rejections& rejections) {
+  out.begin(MetricType::Counter, "http_rejected_records_total",
+            "Records in Loki and OTLP requests that were not stored")
+      .add(static_cast<double>(rejections.forbidden_records.load()),
+           {{.name = "reason", .value = "forbidden"}})
+      .add(static_cast<double>(rejections.invalid_records.load()),
+           {{.name = "reason", .value = "invalid"}});
+  out.counter("http_rate_limited_writes_total", "HTTP writes of users above their write rate",
+              static_cast<double>(rejections.rate_limited_requests.load()));
+}
+
+void add_certificate(Families& out, const wire::StatReply& stat) {
+  const auto gauge = [&](std::string name, std::string help, double value) {
+    out.begin(MetricType::Gauge, std::move(name), std::move(help));
+    if (stat.has_certificate()) out.add(value);
+  };
+  const wire::CertificateStatus& certificate = stat.certificate();
+  gauge("certificate_remaining_seconds", "Time until the TLS certificate chain expires",
+        static_cast<double>(certificate.remaining_ms()) / 1000);
+  gauge("certificate_valid", "0 if it has expired or is not valid yet",
+        certificate.valid() ? 1 : 0);
+  gauge("certificate_trouble", "1 if it is invalid, expires soon, or cannot be reloaded",
+        certificate.trouble().empty() ? 0 : 1);
+}
+
 // A node that makes no backups has no values.
 void add_backups(Families& out, const wire::StatReply& stat) {
   const auto gauge = [&](std::string name, std::string help, double value) {
@@ -304,6 +329,8 @@ Replied show_metrics(const Backend& backend, Exchange& exchange) {
             static_cast<double>(stat.clock_ahead_us()) * kMicrosecond);
   out.counter("cpu_seconds_total", "Processor time of the process",
               static_cast<double>(stat.cpu_us()) * kMicrosecond);
+  add_rejections(out, backend.rejections);
+  add_certificate(out, stat);
   add_backups(out, stat);
   add_groups(out, stat);
   add_consumers(out, backend, exchange.caller(), stat);

@@ -1,6 +1,7 @@
 // Appends what clients of Loki and OpenTelemetry push.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <xxhash.h>
 
 #include <algorithm>
@@ -68,6 +69,8 @@ class ContentAppend {
   [[nodiscard]] Result<bool> send(net::AskingClient& client);
   // Blocks until the batch has its outcome.
   [[nodiscard]] Result<void> wait();
+  // The number of records that are known to be in the log.
+  [[nodiscard]] std::uint64_t appended() const { return appended_; }
 
  private:
   // Closes a batch. Its last record may make it twice as large.
@@ -86,6 +89,7 @@ class ContentAppend {
   // The batch that was sent last.
   std::size_t begin_ = 0;
   std::size_t end_ = 0;
+  std::uint64_t appended_ = 0;
   // Chosen by the first record.
   ShardNumber shard_;
   std::future<net::CallResult> reply_;
@@ -107,12 +111,6 @@ std::uint64_t print_of(StreamId stream, const SentRecord& sent) {
     add(field.value);
   }
   return XXH3_64bits(all.data(), all.size());
-}
-
-std::size_t bytes_of(const Record& record) {
-  std::size_t bytes = record.value.size();
-  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
-  return bytes;
 }
 
 void ContentAppend::add(SentRecord record) {
@@ -175,6 +173,7 @@ Result<bool> ContentAppend::send(net::AskingClient& client) {
 Result<void> ContentAppend::wait() {
   const net::CallResult reply = reply_.get();
   if (reply.error) return std::unexpected(*reply.error);
+  appended_ = end_;
   const RecentLines::Place place{.stream = stream_.id,
                                  .shard = shard_,
                                  .offset = Offset(reply.response.append().base_offset())};
@@ -197,15 +196,13 @@ void make_room(Record& record) {
 
 using Streams = std::map<std::string, KnownStream, std::less<>>;
 
-Result<void> append_new(const Backend& backend, std::vector<SentRecord> records) {
+AppendRun::Outcome append_new(const Backend& backend, std::vector<SentRecord> records) {
   AppendRun run(backend.client);
   intake::RecordParts parts(writer_name());
   for (SentRecord& sent : records) {
     for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);
   }
-  const AppendRun::Outcome outcome = run.wait();
-  if (outcome.error) return std::unexpected(*outcome.error);
-  return {};
+  return run.wait();
 }
 
 // Appends to some streams at the same time, and to each in order. Ends at the first error.
@@ -228,8 +225,8 @@ Result<void> append_together(UserClient& client, std::span<ContentAppend> stream
   return {};
 }
 
-Result<void> append_repeatable(const Backend& backend, const Streams& streams,
-                               std::vector<SentRecord> records, RecentLines* recent) {
+AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& streams,
+                                     std::vector<SentRecord> records, RecentLines* recent) {
   constexpr std::size_t kTogetherMax = 16;
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
@@ -239,41 +236,96 @@ Result<void> append_repeatable(const Backend& backend, const Streams& streams,
   }
   for (SentRecord& sent : records) appends[numbers.at(sent.stream)].add(std::move(sent));
   for (const auto& [name, number] : numbers) {
-    TRY(appends[number].skip_known(backend.client, name));
+    const auto skipped = appends[number].skip_known(backend.client, name);
+    if (!skipped) return {.places = {}, .error = skipped.error()};
   }
-  for (std::size_t i = 0; i < appends.size(); i += kTogetherMax) {
+  AppendRun::Outcome outcome;
+  for (std::size_t i = 0; i < appends.size() && !outcome.error; i += kTogetherMax) {
     const std::size_t count = std::min(kTogetherMax, appends.size() - i);
-    TRY(append_together(backend.client, std::span(appends).subspan(i, count)));
+    const auto appended = append_together(backend.client, std::span(appends).subspan(i, count));
+    if (!appended) outcome.error = appended.error();
   }
-  return {};
+  for (const ContentAppend& append : appends) outcome.appended += append.appended();
+  return outcome;
 }
 
-// Appends the records of a request to their streams, and creates those that do not exist. Records
-// over the size limit are stored in parts. Returns the first error; some records may be appended
-// then. A repeatable batch is appended once, however often it is sent; with `recent`, so is each of
-// its lines, as far as this node remembers them.
-Result<void> append_sent(const Backend& backend, SentBatch batch, RecentLines* recent) {
-  Streams streams;
+// Appends the records of a request to their streams. Records over the size limit are stored in
+// parts. A repeatable batch is appended once, however often it is sent; with `recent`, so is each
+// of its lines, as far as this node remembers them.
+AppendRun::Outcome append_sent(const Backend& backend, const Streams& streams, SentBatch batch,
+                               RecentLines* recent) {
+  std::uint64_t bytes = 0;
   for (SentRecord& sent : batch.records) {
     make_room(sent.record);
-    if (streams.contains(sent.stream)) continue;
-    TRY_ASSIGN(stream, backend.streams.find(sent.stream, true, backend.client));
-    streams.emplace(sent.stream, stream);
+    bytes += bytes_of(sent.record);
   }
-  const auto appended = batch.repeatable
-                            ? append_repeatable(backend, streams, std::move(batch.records), recent)
-                            : append_new(backend, std::move(batch.records));
-  if (appended || appended.error().code() != Errc::kNotFound) return appended;
-  // One of them was deleted: the sender repeats the request, which creates it again.
-  for (const auto& [name, stream] : streams) backend.streams.forget(name);
-  return fail(Errc::kUnavailable, appended.error().message());
+  backend.charge_write(bytes);
+  AppendRun::Outcome outcome =
+      batch.repeatable ? append_repeatable(backend, streams, std::move(batch.records), recent)
+                       : append_new(backend, std::move(batch.records));
+  if (outcome.error && outcome.error->code() == Errc::kNotFound) {
+    // One of them was deleted: the sender repeats the request, which creates it again.
+    for (const auto& [name, stream] : streams) backend.streams.forget(name);
+    outcome.error = Error(Errc::kUnavailable, outcome.error->message());
+  }
+  return outcome;
+}
+
+// The streams that a request cannot write to, each with the reason.
+using RejectedStreams = std::map<std::string, Error, std::less<>>;
+
+// Describes them for the reply: the first with its reason, some more by name.
+std::string describe_rejected(const RejectedStreams& rejected) {
+  constexpr std::size_t kNamesMax = 10;
+  std::vector<std::string_view> names;
+  for (const auto& [name, error] : rejected) {
+    if (names.size() < kNamesMax) names.push_back(name);
+  }
+  return fmt::format("the records for {}{} are rejected: {}", fmt::join(names, ", "),
+                     rejected.size() > names.size()
+                         ? fmt::format(" and {} more", rejected.size() - names.size())
+                         : "",
+                     rejected.begin()->second.message());
+}
+
+// Looks up the streams of a batch, and creates those that do not exist. Records for a stream that
+// would be rejected again on a retry are removed from the batch and counted in `batch.refused`:
+// agents drop a request after a 4xx status, and with it the records of all its other streams.
+// Fails if a retry may help, or if no record is left.
+Result<Streams> resolve_streams(const Backend& backend, Exchange& exchange, SentBatch& batch) {
+  Streams streams;
+  RejectedStreams rejected;
+  for (const SentRecord& sent : batch.records) {
+    if (streams.contains(sent.stream) || rejected.contains(sent.stream)) continue;
+    const auto stream = backend.streams.find(sent.stream, true, backend.client);
+    if (stream) {
+      streams.emplace(sent.stream, *stream);
+      continue;
+    }
+    const Errc code = stream.error().code();
+    const bool permanent = code == Errc::kPermissionDenied || code == Errc::kInvalidArgument ||
+                           code == Errc::kTooLarge;
+    if (!permanent) return std::unexpected(stream.error());
+    backend.log.note_refusal(exchange.caller(), action_of(exchange.request()), stream.error());
+    rejected.emplace(sent.stream, stream.error());
+  }
+  if (rejected.empty()) return streams;
+  batch.refused += std::erase_if(batch.records, [&](const SentRecord& sent) {
+    const auto found = rejected.find(sent.stream);
+    if (found == rejected.end()) return false;
+    const bool forbidden = found->second.code() == Errc::kPermissionDenied;
+    ++(forbidden ? backend.rejections.forbidden_records : backend.rejections.invalid_records);
+    return true;
+  });
+  batch.trouble += (batch.trouble.empty() ? "" : "; ") + describe_rejected(rejected);
+  if (streams.empty()) return fail(rejected.begin()->second.code(), batch.trouble);
+  return streams;
 }
 
 // What OpenTelemetry and the clients of Loki send.
 
-Result<Encoding> encoding_of(const Request& request) {
-  const std::string_view type = request.header("content-type");
-  const std::string_view media = type.substr(0, type.find(';'));
+Result<Encoding> otlp_encoding(const Request& request) {
+  const std::string media = request.media_type();
   if (media == "application/json") return Encoding::kJson;
   if (media.empty() || media == "application/x-protobuf" || media == "application/protobuf") {
     return Encoding::kProtobuf;
@@ -295,43 +347,77 @@ Result<std::optional<std::string>> chosen_stream(const Request& request) {
 using ReadBody = Result<SentBatch> (*)(std::string_view body, Encoding encoding,
                                        std::optional<std::string_view> stream);
 
-// Appends the records of a request, and returns what else it had.
-Result<SentBatch> take(const Backend& backend, Exchange& exchange, Encoding encoding, ReadBody read,
-                       RecentLines* recent) {
-  Request& request = exchange.request();
+Result<SentBatch> read_request(Request& request, Encoding encoding, ReadBody read) {
+  TRY(request.check_parameters({}));
   TRY_ASSIGN(stream, chosen_stream(request));
   TRY_ASSIGN(body, take_content(request, HttpDoor::kBodyBytesMax));
   auto batch = read(body, encoding, stream);
-  if (!batch) {
-    const bool json = encoding == Encoding::kProtobuf && body.starts_with('{');
-    if (!json) return batch;
-    return fail(batch.error().code(),
-                "the body looks like JSON; send the header Content-Type: application/json");
-  }
-  SentBatch rest{.refused = batch->refused, .trouble = batch->trouble};
-  TRY(append_sent(backend, *std::move(batch), recent));
-  return rest;
+  if (batch || encoding == Encoding::kJson || !body.starts_with('{')) return batch;
+  return fail(batch.error().code(),
+              "the body looks like JSON; send the header Content-Type: application/json");
+}
+
+struct PushOutcome {
+  // Set if the request failed; `appended` records are in the log nevertheless.
+  std::optional<Error> error{};
+  std::uint64_t appended = 0;
+  // Otherwise all records are appended, except for these. `trouble` says why.
+  std::uint64_t rejected = 0;
+  std::string trouble{};
+};
+
+PushOutcome append_push(const Backend& backend, Exchange& exchange, Result<SentBatch> batch,
+                        RecentLines* recent) {
+  if (!batch) return {.error = batch.error()};
+  backend.rejections.invalid_records += batch->refused;
+  const auto streams = resolve_streams(backend, exchange, *batch);
+  if (!streams) return {.error = streams.error()};
+  PushOutcome outcome{.rejected = batch->refused, .trouble = batch->trouble};
+  const AppendRun::Outcome appended = append_sent(backend, *streams, *std::move(batch), recent);
+  outcome.error = appended.error;
+  outcome.appended = appended.appended;
+  return outcome;
 }
 
 }  // namespace
 
 Replied take_otlp_logs(const Backend& backend, Exchange& exchange) {
-  TRY_ASSIGN(encoding, encoding_of(exchange.request()));
-  const auto taken = take(backend, exchange, encoding, read_otlp_logs, nullptr);
-  Reply reply = taken ? Reply{} : reply_to(taken.error());
+  TRY_ASSIGN(encoding, otlp_encoding(exchange.request()));
+  const PushOutcome outcome = append_push(
+      backend, exchange, read_request(exchange.request(), encoding, read_otlp_logs), nullptr);
+  Reply reply;
+  if (outcome.error) {
+    reply = reply_to(*outcome.error);
+    // The reply of OTLP has no member for the count.
+    const std::string partial =
+        outcome.appended == 0 ? "" : fmt::format("; {} records were appended", outcome.appended);
+    reply.body =
+        otlp_failure(encoding, Error(outcome.error->code(), outcome.error->message() + partial));
+  } else {
+    reply.body = otlp_success(encoding, outcome.rejected, outcome.trouble);
+  }
   reply.type = encoding == Encoding::kJson ? "application/json" : "application/x-protobuf";
-  reply.body = taken ? otlp_success(encoding, taken->refused, taken->trouble)
-                     : otlp_failure(encoding, taken.error());
   return reply;
 }
 
 Replied take_loki_push(const Backend& backend, Exchange& exchange) {
-  TRY_ASSIGN(encoding, encoding_of(exchange.request()));
-  TRY_ASSIGN(taken, take(backend, exchange, encoding, read_loki_push, &backend.recent_lines));
-  if (taken.refused == 0) return Reply{.status = 204};
+  Request& request = exchange.request();
+  // Loki takes every other type for protobuf.
+  const Encoding encoding =
+      request.media_type() == "application/json" ? Encoding::kJson : Encoding::kProtobuf;
+  // Snappy is part of that format, but some clients also declare it.
+  if (encoding == Encoding::kProtobuf &&
+      request.codings("content-encoding") == std::vector<std::string>{"snappy"}) {
+    std::erase_if(request.headers, [](const auto& it) { return it.first == "content-encoding"; });
+  }
+  const PushOutcome outcome = append_push(
+      backend, exchange, read_request(request, encoding, read_loki_push), &backend.recent_lines);
+  if (outcome.error) return failed_append(*outcome.error, outcome.appended);
+  if (outcome.rejected == 0) return Reply{.status = 204};
   // As Loki does: what is valid is stored, the rest is refused.
-  return reply_to(Error(Errc::kInvalidArgument,
-                        taken.trouble + "; the other records of the request are appended"));
+  return failed_append(Error(Errc::kInvalidArgument,
+                             outcome.trouble + "; the other records of the request are appended"),
+                       outcome.appended);
 }
 
 }  // namespace lignum::server::http

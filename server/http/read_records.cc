@@ -30,8 +30,10 @@
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/gate.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 
@@ -309,6 +311,11 @@ Replied give_search_hint(const Backend& backend, Exchange& exchange) {
   TRY(request.check_parameters({"query"}));
   TRY_ASSIGN(wish, record_wish(request, 0, TimeOf::kAppend));
   TRY_ASSIGN(query, query::Query::parse(request.parameter("query").value_or("")));
+  for (const std::string& name : wish.names) {
+    if (has_pattern({name})) continue;
+    TRY(backend.gate.check(exchange.caller(), {.right = Right::kRead, .name = name},
+                           Rules::kNewest));
+  }
   TRY_ASSIGN(streams, chosen_streams(backend.client, wish.names));
   TailOptions where;
   for (const auto& [name, id] : streams) where.streams.push_back(name);

@@ -4,11 +4,14 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cctype>
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <initializer_list>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -49,7 +52,46 @@ Result<std::string> unescape(std::string_view text, bool plus_is_space) {
   return out;
 }
 
+// Header tokens are case-insensitive, and may be surrounded by white space.
+std::string normalized_token(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
+  std::string token(text.substr(0, text.find_last_not_of(" \t") + 1));
+  std::ranges::transform(token, token.begin(), [](unsigned char c) { return std::tolower(c); });
+  return token;
+}
+
+Result<std::vector<std::byte>> decode_content(const std::string& coding, std::string_view body,
+                                              std::size_t bytes_max) {
+  const auto bytes = std::as_bytes(std::span(body));
+  // "zlib" is the name that the OpenTelemetry Collector uses.
+  if (coding == "deflate" || coding == "zlib") return decompress_deflate(bytes, bytes_max);
+  const auto codec = coding == "x-gzip" ? Codec::kGzip : codec_from_name(coding);
+  if (codec) return decompress_concatenated(*codec, bytes, bytes_max);
+  return fail(
+      Errc::kUnsupported,
+      fmt::format("Content-Encoding '{}' is unknown; use gzip, zstd, deflate, snappy or lz4",
+                  coding));
+}
+
 }  // namespace
+
+std::string Request::media_type() const {
+  const std::string_view type = header("content-type");
+  return normalized_token(type.substr(0, type.find_first_of("; ")));
+}
+
+std::vector<std::string> Request::codings(std::string_view name) const {
+  std::vector<std::string> found;
+  for (const auto& [key, value] : headers) {
+    if (key != name) continue;
+    for (const auto part : value | std::views::split(',')) {
+      std::string coding = normalized_token(std::string_view(part));
+      if (coding.empty() || coding == "identity" || coding == "chunked") continue;
+      found.push_back(std::move(coding));
+    }
+  }
+  return found;
+}
 
 std::string_view Request::header(std::string_view name) const {
   const auto found = std::ranges::find(headers, name, &std::pair<std::string, std::string>::first);
@@ -88,8 +130,9 @@ Result<std::optional<std::uint64_t>> Request::number(std::string_view name) cons
 Result<void> Request::check_parameters(std::initializer_list<std::string_view> known) const {
   for (const auto& [name, value] : parameters) {
     if (std::ranges::find(known, name) != known.end()) continue;
-    return fail(Errc::kInvalidArgument, fmt::format("there is no parameter '{}' here; use {}", name,
-                                                    fmt::join(known, ", ")));
+    return fail(Errc::kInvalidArgument,
+                fmt::format("there is no parameter '{}' here; {}{}", name,
+                            known.size() == 0 ? "remove it" : "use ", fmt::join(known, ", ")));
   }
   return {};
 }
@@ -122,15 +165,20 @@ Result<void> set_target(Request& request, std::string_view target) {
 }
 
 Result<std::string> take_content(Request& request, std::size_t bytes_max) {
-  const std::string_view encoding = request.header("content-encoding");
-  if (encoding.empty() || encoding == "identity") return std::move(request.body);
-  const bool gzip = encoding == "gzip" || encoding == "x-gzip";
-  if (!gzip && encoding != "zstd") {
+  if (const auto transfer = request.codings("transfer-encoding"); !transfer.empty()) {
     return fail(Errc::kUnsupported,
-                fmt::format("Content-Encoding '{}' is unknown; use gzip or zstd", encoding));
+                fmt::format("Transfer-Encoding '{}' is not supported; use Content-Encoding",
+                            transfer.front()));
   }
-  auto bytes = decompress(gzip ? Codec::kGzip : Codec::kZstd,
-                          std::as_bytes(std::span(request.body)), bytes_max);
+  const std::vector<std::string> codings = request.codings("content-encoding");
+  if (codings.empty()) return std::move(request.body);
+  if (codings.size() > 1) {
+    return fail(Errc::kUnsupported,
+                fmt::format("Content-Encoding '{}' is not supported; compress the body only once",
+                            fmt::join(codings, ", ")));
+  }
+  const auto bytes = decode_content(codings.front(), request.body, bytes_max);
+  if (!bytes && bytes.error().code() == Errc::kUnsupported) return std::unexpected(bytes.error());
   if (!bytes && bytes.error().code() == Errc::kTooLarge) {
     return fail(Errc::kTooLarge,
                 fmt::format("the body is larger than {} bytes after decompression", bytes_max));

@@ -24,6 +24,11 @@ struct Request {
 
   // Empty if the request has no such header. `name` is in lower case.
   [[nodiscard]] std::string_view header(std::string_view name) const;
+  // The Content-Type in lower case, without parameters such as charset. Empty if there is none.
+  [[nodiscard]] std::string media_type() const;
+  // The codings in all headers named `name`, in lower case and in the order in which the client
+  // applied them. "identity" and "chunked" are left out.
+  [[nodiscard]] std::vector<std::string> codings(std::string_view name) const;
   // The last value of a parameter.
   [[nodiscard]] std::optional<std::string> parameter(std::string_view name) const;
   // A parameter that is true or false; without a value it is true. kInvalidArgument for others.
@@ -38,9 +43,9 @@ struct Request {
 // type them. kInvalidArgument for a broken escape.
 [[nodiscard]] Result<void> set_target(Request& request, std::string_view target);
 
-// The body, decompressed. kUnsupported for an unknown Content-Encoding, kTooLarge above
-// `bytes_max`, kInvalidArgument for damaged data. Moves the body out of the request if it is not
-// compressed.
+// Returns the body, decompressed; an uncompressed one is moved out of the request. kUnsupported for
+// an unknown Content-Encoding or Transfer-Encoding, kTooLarge above `bytes_max`, kInvalidArgument
+// for damaged data.
 [[nodiscard]] Result<std::string> take_content(Request& request, std::size_t bytes_max);
 
 }  // namespace lignum::server::http

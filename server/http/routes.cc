@@ -36,6 +36,7 @@ constexpr std::array kRoutes = {
     route("PUT", "/v1/streams/*", Right::kLogin, create_stream),
     route("POST", "/v1/producers", Right::kLogin, new_producer),
     route("POST", "/v1/logs", Right::kWrite, take_otlp_logs),
+    route("POST", "/otlp/v1/logs", Right::kWrite, take_otlp_logs),
     route("POST", "/loki/api/v1/push", Right::kWrite, take_loki_push),
     route("POST", "/api/prom/push", Right::kWrite, take_loki_push),
     route("GET", "/loki/api/v1/query", Right::kLogin, answer_loki_query),

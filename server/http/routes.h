@@ -38,7 +38,7 @@ using Replied = Result<std::optional<Reply>>;
 [[nodiscard]] Replied describe_stream(const Backend& backend, Exchange& exchange);
 // PUT /v1/streams/NAME
 [[nodiscard]] Replied create_stream(const Backend& backend, Exchange& exchange);
-// POST /v1/logs
+// POST /v1/logs, and /otlp/v1/logs as in Loki
 [[nodiscard]] Replied take_otlp_logs(const Backend& backend, Exchange& exchange);
 // POST /loki/api/v1/push
 [[nodiscard]] Replied take_loki_push(const Backend& backend, Exchange& exchange);

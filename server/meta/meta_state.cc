@@ -195,8 +195,9 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs
     return StreamCreated{.id = stream->id, .existed = true};
   }
   if (streams_.size() >= kStreamsMax) {
-    return Error(Errc::kOverloaded,
-                 fmt::format("the cluster has {} streams; no more are taken", streams_.size()));
+    // Not kOverloaded: clients would retry, and hold up their records for other streams.
+    return Error(Errc::kInvalidArgument,
+                 fmt::format("stream limit reached ({} streams); delete some", streams_.size()));
   }
   const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
   next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);

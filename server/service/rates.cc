@@ -38,6 +38,8 @@ std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& 
   const bool writes = call.request.has_append();
   const bool reads = call.request.has_read() || call.request.bulk().has_read();
   if (call.from_kafka || (!writes && !reads)) return std::nullopt;
+  // The node that received the HTTP request has admitted it as a whole.
+  if (writes && call.caller.acts_for_others) return std::nullopt;
   const std::int64_t wait_us = admit_bytes(
       context, call.caller, writes ? Flow::kWrite : Flow::kRead, writes ? call.payload.size() : 0);
   if (wait_us == 0) return std::nullopt;
@@ -51,15 +53,20 @@ std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& 
   return refused;
 }
 
+void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
+                  std::uint64_t bytes) {
+  const auto users = context.router.users();
+  const User* const user = bytes == 0 || users->empty() ? nullptr : acting_user(*users, caller);
+  if (user == nullptr) return;
+  context.rates->charge(user->name, flow, rate_of(*user, flow), bytes,
+                        context.router.now().monotonic_us);
+}
+
 void charge_read(const ServiceContext& context, const Caller& caller,
                  std::span<const Payload> records) {
   std::uint64_t bytes = 0;
   for (const Payload& piece : records) bytes += piece.size();
-  const auto users = context.router.users();
-  const User* const user = bytes == 0 || users->empty() ? nullptr : acting_user(*users, caller);
-  if (user == nullptr || user->read_rate == 0) return;
-  context.rates->charge(user->name, Flow::kRead, user->read_rate, bytes,
-                        context.router.now().monotonic_us);
+  charge_bytes(context, caller, Flow::kRead, bytes);
 }
 
 }  // namespace lignum::server

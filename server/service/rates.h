@@ -22,6 +22,10 @@ namespace lignum::server {
 // Returns the refusal of an append or read whose user is above the rate.
 [[nodiscard]] std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& call);
 
+// Counts `bytes` of a request that was admitted before their number was known.
+void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimits::Flow flow,
+                  std::uint64_t bytes);
+
 // Counts the records in the reply to a read.
 void charge_read(const ServiceContext& context, const Caller& caller,
                  std::span<const Payload> records);

@@ -385,8 +385,9 @@ std::optional<HostPort> http_address(const Options& options) {
   constexpr std::uint16_t kHttpPort = 7402;
   if (options.http == "off") return std::nullopt;
   if (options.http != "auto") return *parse_host_port(options.http);
-  if (parse_host_port(options.listen)->port != kClientPort) return std::nullopt;
-  return HostPort{.host = "127.0.0.1", .port = kHttpPort};
+  const HostPort listen = *parse_host_port(options.listen);
+  if (listen.port != kClientPort) return std::nullopt;
+  return HostPort{.host = listen.host, .port = kHttpPort};
 }
 
 Result<void> validate(const Settings& settings) {

@@ -30,8 +30,8 @@ inline constexpr std::array<std::string_view, 5> kLogLevels = {"trace", "debug",
 
 struct Options {
   std::string listen = "127.0.0.1:7400";
-  // host:port for HTTP; "off" for none; "auto": 127.0.0.1:7402 if `listen` has port 7400, else
-  // none.
+  // host:port for HTTP; "off" for none; "auto": port 7402 on the host of `listen` if that has port
+  // 7400, else none.
   std::string http = "auto";
   std::string data = "./lignum-data";
   // host:port of a member of the cluster that a node without data shall join. Empty: it starts a

@@ -97,14 +97,15 @@ std::string address_of(const Route& route, std::string_view stream) {
   if (const std::size_t star = path.find('*'); star != std::string::npos) {
     path.replace(star, 1, path.starts_with("/loki") ? "stream" : stream);
   }
-  return path.starts_with("/loki") ? path + "?" + std::string(kSelector) : path;
+  const bool selects = path.starts_with("/loki") && route.right != Right::kWrite;
+  return selects ? path + "?" + std::string(kSelector) : path;
 }
 
 std::string_view body_of(const Route& route) {
   if (route.path.ends_with("push")) {
     return R"({"streams":[{"stream":{"app":"app"},"values":[["1796119200000000000","x"]]}]})";
   }
-  if (route.path == "/v1/logs") {
+  if (route.path.ends_with("/v1/logs")) {
     return R"({"resourceLogs":[{"resource":{"attributes":[{"key":"service.name",
       "value":{"stringValue":"app"}}]},
       "scopeLogs":[{"logRecords":[{"body":{"stringValue":"x"}}]}]}]})";
@@ -124,9 +125,8 @@ TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
     if (route.path.ends_with("/tail")) continue;
     const std::string address = address_of(route, "app");
     SCOPED_TRACE(fmt::format("{} {}", route.method, address));
-    const std::string head = route.path.starts_with("/v1/logs") || route.path.ends_with("push")
-                                 ? std::string(kJson)
-                                 : "";
+    const std::string head =
+        route.path.ends_with("/v1/logs") || route.path.ends_with("push") ? std::string(kJson) : "";
     const HttpReply nobody = call(route.method, address, body_of(route), head);
     EXPECT_EQ(nobody.status, route.right == Right::kNothing ? 200 : 401) << nobody.body;
     const HttpReply foreign = call(route.method, address, body_of(route), head + stranger);
@@ -145,6 +145,9 @@ TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
   };
   EXPECT_EQ(refusal("app").status, 403);
   EXPECT_EQ(refusal("nix").status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/app/hint?query=a%3Db", "", stranger).status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/nix/hint?query=a%3Db", "", stranger).status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/web2/hint?query=a%3Db", "", stranger).status, 404);
   // Patterns choose among those that the user may see.
   EXPECT_THAT(call("GET", "/v1/streams/*/records", "", stranger).body,
               AllOf(HasSubstr("hello"), Not(HasSubstr(kSecret))));

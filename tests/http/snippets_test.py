@@ -47,7 +47,8 @@ EXAMPLES = [
 # The program that the example for OpenTelemetry starts.
 APP = 'import logging\nlogging.error("payment refused", extra={"amount": 42})\n'
 # Settings of other programs.
-NOT_RUN = {"Vector", "rsyslog", "OpenTelemetry Collector", "Alloy and Promtail",
+NOT_RUN = {"Vector", "OpenTelemetry Collector", "Alloy and Promtail",
+           "rsyslog",  # recipes_test.py runs it
            "When a node is down"}  # outage_test.py runs it
 
 

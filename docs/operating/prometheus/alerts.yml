@@ -56,6 +56,38 @@ groups:
             nodes. Check its time service (timedatectl).
           page: docs/operating/cluster.md#clocks
 
+      # Access
+
+      # The node decides what is soon: that depends on the lifetime of the certificate.
+      - alert: LignumCertificateNeedsRenewal
+        expr: lignum_certificate_remaining_seconds and lignum_certificate_trouble == 1 and lignum_certificate_valid == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }} and has not been
+            replaced. "logctl cluster status" has the details.
+          page: docs/operating/access.md#certificates-that-expire
+
+      - alert: LignumCertificateInvalid
+        expr: lignum_certificate_valid == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The TLS certificate of {{ $labels.instance }} has expired or is not valid yet, so HTTPS and Kafka clients
+            cannot connect. Replace the files of tls.certificate and tls.key.
+          page: docs/operating/access.md#certificates-that-expire
+
+      - alert: LignumRecordsRejected
+        expr: increase(lignum_http_rejected_records_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has rejected records of Loki or OTLP clients as {{ $labels.reason }}, and agents do
+            not send them again. The agent's log has the reason.
+          page: docs/http.md#rejected-streams
+
       # Groups
 
       # Each replica knows whether its group has a leader, so one node is enough to ask.

@@ -82,6 +82,34 @@ tests:
         eval_time: 6m
         exp_samples: [{labels: '{alertname="LignumClockWrong", instance="b"}', value: 1}]
 
+  - name: One certificate expires after 20 minutes, another is fine
+    interval: 1m
+    input_series:
+      - {series: 'lignum_certificate_remaining_seconds{job="lignum", instance="a"}', values: '1200-60x30'}
+      - {series: 'lignum_certificate_trouble{job="lignum", instance="a"}', values: '1x30'}
+      - {series: 'lignum_certificate_valid{job="lignum", instance="a"}', values: '1x20 0x9'}
+      - {series: 'lignum_certificate_remaining_seconds{job="lignum", instance="b"}', values: '9000000-60x30'}
+      - {series: 'lignum_certificate_trouble{job="lignum", instance="b"}', values: '0x30'}
+      - {series: 'lignum_certificate_valid{job="lignum", instance="b"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="LignumCertificateNeedsRenewal", instance="a"}', value: 1}]
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="LignumCertificateInvalid", instance="a"}', value: 1}]
+
+  - name: An agent sends records for a forbidden stream once
+    interval: 1m
+    input_series:
+      - {series: 'lignum_http_rejected_records_total{job="lignum", instance="a", reason="forbidden"}', values: '0x5 7x40'}
+      - {series: 'lignum_http_rejected_records_total{job="lignum", instance="a", reason="invalid"}', values: '3x45'}
+    promql_expr_test:
+      - expr: count by (alertname, reason) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="LignumRecordsRejected", reason="forbidden"}', value: 1}]
+      - {expr: ALERTS, eval_time: 40m}
+
   - name: One of three nodes is down
     interval: 1m
     input_series:

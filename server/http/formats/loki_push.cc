@@ -12,6 +12,7 @@
 #include <initializer_list>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -46,6 +47,8 @@ class LokiLines {
 
   void begin_stream(std::vector<Field> labels) {
     labels_ = std::move(labels);
+    label_names_.clear();
+    for (const Field& label : labels_) label_names_.insert(label.name);
     stream_ = chosen_stream_ ? std::string(*chosen_stream_) : stream_of_labels();
   }
 
@@ -58,6 +61,10 @@ class LokiLines {
     SentRecord sent{.stream = stream_, .record = {.value = to_bytes(line)}, .time_ns = time_ns};
     if (time_ns) sent.record.time = *time_ns / kNsPerMs;
     add_fields(metadata, sent.record);
+    // As in Loki, metadata does not hide the stream's label of the same name.
+    for (Field& field : sent.record.fields) {
+      if (label_names_.contains(field.name)) field.name += "_extracted";
+    }
     add_fields(labels_, sent.record);
     if (!sent.record.level) sent.record.level = records::read_line(line, {}).level;
     records_.add(std::move(sent));
@@ -96,6 +103,8 @@ class LokiLines {
   SentRecords records_;
   std::string stream_;
   std::vector<Field> labels_;
+  // Points into labels_.
+  std::set<std::string_view> label_names_;
 };
 
 // ---------------------------------------------------------------- protobuf
@@ -121,23 +130,24 @@ std::vector<Field> read_labels(std::string_view text, LokiLines& lines) {
 }
 
 // google.protobuf.Timestamp { int64 seconds = 1; int32 nanos = 2; }
-std::optional<std::int64_t> read_timestamp(std::string_view message) {
+SentTime read_timestamp(std::string_view message) {
   // In the year 2255.
   constexpr std::int64_t kSecondsMax = 9'000'000'000;
   std::int64_t seconds = 0;
   std::int64_t nanos = 0;
   WireReader in(message);
   while (in.next()) (in.field() == 1 ? seconds : nanos) = std::bit_cast<std::int64_t>(in.number());
-  if ((seconds == 0 && nanos == 0) || seconds > kSecondsMax || seconds < -kSecondsMax) {
-    return std::nullopt;
-  }
-  return seconds * kNsPerSecond + nanos % kNsPerSecond;
+  // Go's zero time, in the year 1.
+  constexpr std::int64_t kUnsetSeconds = -62'135'596'800;
+  if ((seconds == 0 || seconds == kUnsetSeconds) && nanos == 0) return {};
+  if (seconds > kSecondsMax || seconds < -kSecondsMax) return {.unknown = std::to_string(seconds)};
+  return {.ns = seconds * kNsPerSecond + nanos % kNsPerSecond};
 }
 
 // EntryAdapter { Timestamp timestamp = 1; string line = 2; repeated LabelPair metadata = 3; }
 // LabelPair { string name = 1; string value = 2; }
 void read_entry(std::string_view message, LokiLines& lines) {
-  std::optional<std::int64_t> time;
+  SentTime time;
   std::string_view line;
   std::vector<Field> metadata;
   WireReader in(message);
@@ -152,7 +162,8 @@ void read_entry(std::string_view message, LokiLines& lines) {
     lines.add_label(name, std::string(value), metadata);
   }
   if (in.damaged()) lines.add_label("damaged", base64(message), metadata);
-  lines.add(time, line, metadata);
+  if (!time.unknown.empty()) lines.add_label("ts", std::move(time.unknown), metadata);
+  lines.add(time.ns, line, metadata);
 }
 
 // StreamAdapter { string labels = 1; repeated EntryAdapter entries = 2; }

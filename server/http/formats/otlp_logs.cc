@@ -395,9 +395,11 @@ Result<void> read_otlp_json(std::string_view body, OtlpRecords& records) {
 std::uint32_t rpc_code(const Error& error) {
   constexpr std::uint32_t kUnknown = 2;
   constexpr std::uint32_t kInvalidArgument = 3;
+  constexpr std::uint32_t kPermissionDenied = 7;
   constexpr std::uint32_t kResourceExhausted = 8;
   constexpr std::uint32_t kUnavailable = 14;
   if (error.code() == Errc::kInvalidArgument) return kInvalidArgument;
+  if (error.code() == Errc::kPermissionDenied) return kPermissionDenied;
   if (error.code() == Errc::kTooLarge || error.code() == Errc::kOverloaded) {
     return kResourceExhausted;
   }

@@ -1,0 +1,144 @@
+#!/usr/bin/env -S python3 -B
+"""Writes over HTTP: content encodings, the details of Loki's push format, and write rates.
+
+    tests/http/push_test.py build/dev/bin
+"""
+
+import gzip
+import json
+import time
+import zlib
+
+from node_case import (JSON, LOKI_PUSH, PROTOBUF, PUSH_FORMATS, NodeCase, field, loki_json,
+                       loki_protobuf, main, snappy)
+
+NOW = time.time_ns() | 1
+
+
+def zstd(data):
+    """A frame with one uncompressed block (RFC 8878, section 3.1.1)."""
+    return (b"\x28\xb5\x2f\xfd\xa0" + len(data).to_bytes(4, "little") +
+            (len(data) << 3 | 1).to_bytes(3, "little") + data)
+
+
+def lz4(data):
+    """A frame with one uncompressed block."""
+    return b"\x04\x22\x4d\x18\x60\x40\x82" + (len(data) | 1 << 31).to_bytes(4, "little") + data + bytes(4)
+
+
+def in_two_parts(compress):
+    return lambda data: compress(data[:len(data) // 2]) + compress(data[len(data) // 2:])
+
+
+ENCODINGS = [("gzip", in_two_parts(gzip.compress)), ("GZip", gzip.compress), ("zstd", in_two_parts(zstd)),
+             ("lz4", in_two_parts(lz4)), ("deflate", zlib.compress),
+             ("deflate", lambda data: zlib.compress(data, wbits=-15)), ("identity, gzip", gzip.compress)]
+
+
+def native_text(lines):
+    return "".join(f"{line}\n" for _, _, line in lines).encode()
+
+
+class Push(NodeCase):
+    def formats(self, stream):
+        """Every way to write, as in PUSH_FORMATS. The native ones write to `stream`."""
+        producer = json.loads(self.call("/v1/producers", b"", key=self.admin).body)["producer"]
+        native = f"/v1/streams/{stream}/records"
+        return PUSH_FORMATS | {"native": (native, {}, native_text),
+                               "producer": (f"{native}?producer={producer}&sequence=0", {}, native_text)}
+
+    def test_every_endpoint_reads_every_encoding_to_its_end(self):
+        expected = []
+        for name, (path, headers, encode) in self.formats("packed").items():
+            for number, (encoding, compress) in enumerate(ENCODINGS[:1] if name == "producer" else ENCODINGS):
+                lines = [("packed", NOW, f"{name} {number} {part}") for part in ("first", "second")]
+                reply = self.call(path, compress(encode(lines)), headers | {"Content-Encoding": encoding},
+                                  self.admin)
+                self.assertIn(reply.status, (200, 204), (name, encoding, reply.body))
+                expected += [line for _, _, line in lines]
+        self.assertCountEqual([record["msg"] for record in self.records("packed")], expected)
+
+    def test_damaged_or_unknown_encoding_stores_nothing(self):
+        path, text = "/v1/streams/damaged/records", b"yesterday\ntoday\n"
+        for encoding, compress in ENCODINGS:
+            for body in compress(text)[:-1], compress(text) + b"x", compress(text) + b"a line of text\n":
+                reply = self.call(path, body, {"Content-Encoding": encoding}, self.admin)
+                self.assertEqual(reply.status, 400, (encoding, body))
+        packed = gzip.compress(text)
+        for body, message in (packed[:-1], b"the end is missing"), (packed + b"xyz", b"3 unexpected bytes"):
+            self.assertIn(message, self.call(path, body, {"Content-Encoding": "gzip"}, self.admin).body)
+        chunk = b"%x\r\n%b\r\n0\r\n\r\n" % (len(packed), packed)
+        for body, headers in [(packed, {"Content-Encoding": "br"}),
+                              (gzip.compress(packed), {"Content-Encoding": "gzip, gzip"}),
+                              (gzip.compress(packed), {"Content-Encoding": "gzip", "content-encoding": "gzip"}),
+                              (chunk, {"Transfer-Encoding": "gzip, chunked"})]:
+            self.assertEqual(self.call(path, body, headers, self.admin).status, 415, headers)
+        self.assertEqual(self.records("damaged"), [])
+
+    def test_size_limit_applies_to_the_sum_of_the_members(self):
+        body = gzip.compress(bytes(1 << 20)) * 65
+        reply = self.call("/v1/streams/bomb/records", body, {"Content-Encoding": "gzip"}, self.admin)
+        self.assertEqual(reply.status, 413)
+
+    def test_loki_accepts_the_headers_that_loki_accepts(self):
+        cases = [(loki_protobuf, PROTOBUF | {"Content-Encoding": "snappy"}), (loki_protobuf, {}),
+                 (loki_protobuf, {"Content-Type": "application/octet-stream"}),
+                 (loki_json, {"Content-Type": "Application/JSON ; charset=utf-8"})]
+        for encode, headers in cases:
+            reply = self.call(LOKI_PUSH, encode([("headers", NOW, str(headers))]), headers, self.admin)
+            self.assertEqual(reply.status, 204, (headers, reply.body))
+        body = loki_json([("headers", NOW, "rejected")])
+        self.assertIn(b"looks like JSON", self.call(LOKI_PUSH, body, {"Content-Type": "text/plain"}, self.admin).body)
+        self.assertIn(b"'_msg_field'", self.call(LOKI_PUSH + "?_msg_field=x", body, JSON, self.admin).body)
+        self.assertEqual(len(self.records("headers")), len(cases))
+
+    def test_loki_metadata_does_not_hide_a_label(self):
+        body = {"streams": [{"stream": {"app": "meta", "host": "label"},
+                             "values": [[str(NOW), "line", {"host": "metadata", "trace_id": "7f"}]]}]}
+        self.assertEqual(self.call(LOKI_PUSH, json.dumps(body), JSON, self.admin).status, 204)
+        wanted = {"host": "label", "host_extracted": "metadata", "trace_id": "7f"}
+        stored = self.records("meta")[0]["fields"]
+        self.assertEqual({name: stored.get(name) for name in wanted}, wanted)
+
+    def test_loki_timestamp_out_of_range_is_kept_as_a_field(self):
+        # Milliseconds in the place of seconds.
+        entry = field(1, field(1, 1796119200000)) + field(2, "line")
+        body = snappy(field(1, field(1, '{app="far"}') + field(2, entry)))
+        self.assertEqual(self.call(LOKI_PUSH, body, PROTOBUF, self.admin).status, 204)
+        self.assertEqual(self.records("far")[0]["fields"]["ts"], "1796119200000")
+
+    def test_write_above_the_rate_passes_whole_and_the_next_stores_nothing(self):
+        limited = self.metric("http_rate_limited_writes_total")
+        # Records with and without a time take different paths in the node.
+        cases = [(name, ns) for name in PUSH_FORMATS for ns in (NOW, 0)] + [("native", 0), ("producer", 0)]
+        for number, (name, ns) in enumerate(cases):
+            with self.subTest(name=name, ns=ns):
+                prefix = f"rate{number}-"
+                key = self.add_user(f"{prefix}user", "--write", prefix + "*", "--write-rate", "1KiB/s")
+                path, headers, encode = self.formats(prefix + "0")[name]
+                first, second = ([(f"{prefix}{i % 3}", ns, f"{text} {i} " + "x" * 4000) for i in range(60)]
+                                 for text in ("first", "second"))
+                reply = self.call(path, encode(first), headers, key)
+                self.assertIn(reply.status, (200, 204), reply.body)
+                reply = self.call(path, encode(second), headers, key)
+                self.assertEqual(reply.status, 429)
+                # 240 KB at 1 KiB/s, counted once.
+                self.assertIn(int(reply.headers["Retry-After"]), range(150, 260))
+                self.assertCountEqual([record["msg"] for record in self.records(prefix + "*")],
+                                      [line for _, _, line in first])
+        self.assertEqual(self.metric("http_rate_limited_writes_total") - limited, len(cases))
+
+    def test_compression_does_not_evade_the_rate(self):
+        for name in "native", "loki-json":
+            key = self.add_user(name, "--write", "evade", "--read", "evade", "--write-rate", "2KiB/s")
+            path, headers, encode = self.formats("evade")[name]
+            body = gzip.compress(encode([("evade", NOW, "x" * 400_000)]))
+            statuses = [self.call(path, body, headers | {"Content-Encoding": "gzip"}, key).status for _ in range(2)]
+            self.assertEqual([statuses[0] // 100, statuses[1]], [2, 429], name)
+        # A query in the body of a POST is not a write.
+        form = {"Content-Type": "application/x-www-form-urlencoded"}
+        self.assertEqual(self.call("/loki/api/v1/labels", b"since=1h", form, key).status, 200)
+
+
+if __name__ == "__main__":
+    main()
