@@ -39,6 +39,14 @@ std::size_t payload_bytes_of(const wire::ReadReply& reply) {
   return bytes;
 }
 
+// A small part is copied. As a slice it would keep the whole reply in memory while it waits in the
+// merge, beyond the tail's limit.
+Payload part_of(const Payload& reply, std::size_t at, std::size_t bytes) {
+  if (bytes == 0) return {};
+  return bytes >= reply.size() / 2 ? reply.slice(at, bytes)
+                                   : Payload::copy_of(reply.bytes().subspan(at, bytes));
+}
+
 Error group_error(GroupId group, Errc code, const std::string& message) {
   return {code, "group " + std::to_string(group.value()) + ": " + message};
 }
@@ -264,7 +272,7 @@ TailGroups::Outcome TailGroups::on_results(Group& group, const CallResult& resul
     TailShard& shard = shards_[*index++];
     const std::size_t bytes = payload_bytes_of(each.read());
     if (bytes > result.payload.size() - at) return malformed;
-    const Payload payload = bytes == 0 ? Payload() : result.payload.slice(at, bytes);
+    const Payload payload = part_of(result.payload, at, bytes);
     at += bytes;
     if (!shard.end_bulk_read(group.fetch.token)) continue;
     const std::pair before(shard.fetched(), shard.bound());

@@ -159,8 +159,9 @@ void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsRepl
 }
 
 std::optional<query::Query> query_of(const wire::ReadRequest& wanted) {
-  if (wanted.query().empty() && !wanted.has_count() && !wanted.has_count_more())
+  if (wanted.query().empty() && !wanted.has_count() && !wanted.has_count_more()) {
     return std::nullopt;
+  }
   auto query = query::Query::parse(wanted.query());
   return query ? std::optional(*std::move(query)) : std::nullopt;
 }
