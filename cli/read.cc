@@ -33,6 +33,7 @@
 #include "net/reading/search_hint.h"
 #include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
+#include "net/text/time_zone.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -290,6 +291,10 @@ class Reader {
         (format == OutputFormat::kJson || format == OutputFormat::kJsonPretty ||
          format == OutputFormat::kLogfmt);
     if (match.after_a_break && shown_ > 0 && !for_programs) session_.terminal.data("--\n");
+    if (match.is_cut) {
+      session_.terminal.status(fmt::format("-- the records before the next match are cut to {} --",
+                                           exact_size(ContextLines::kBytesMax)));
+    }
     session_.terminal.data(match.text);
     hidden_ = true;
     ++shown_;
@@ -391,11 +396,18 @@ Outcome run_read(Session& session, const ReadOptions& options) {
   adapted.print.zone = session.global.zone;
   if (session.terminal.data_is_tty()) adapted.print.escaping = Escaping::kVisible;
   TRY_ASSIGN(wanted, query::Query::parse(options.query));
-  const std::string highlight =
-      options.highlight ? query::smart_case(*options.highlight) : wanted.highlight();
-  if (!highlight.empty()) {
-    TRY_ASSIGN(highlighter, make_highlighter(highlight));
-    if (adapted.print.color) adapted.print.decorate = std::move(highlighter);
+  std::vector<query::Condition> highlights = wanted.highlights();
+  if (options.highlight) {
+    auto pattern = query::Condition::pattern(*options.highlight);
+    if (!pattern) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("'{}' is not a regular expression: {}", *options.highlight,
+                              pattern.error().message()));
+    }
+    highlights = {*std::move(pattern)};
+  }
+  if (adapted.print.color && !highlights.empty()) {
+    adapted.print.decorate = make_highlighter(std::move(highlights));
   }
   if (options.count_max == 0) return ExitCode::kOk;
   Reader reader(session, adapted, std::move(wanted));
@@ -436,9 +448,11 @@ Outcome run_count(Session& session, const CountOptions& options) {
   const ReadOptions& records = options.records;
   const std::string since = records.event_since ? since_text(*records.event_since) : "";
   TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
+  RecordTally tally(options.by,
+                    session.global.zone == Zone::kUtc ? TimeZone::utc() : TimeZone::local());
   TailOptions what{.start = records.start,
                    .until = records.until,
-                   .count = options.by,
+                   .count = tally.request(),
                    .skip_gaps = records.skip_gaps};
   wanted.apply_to(what);
   const auto named = choose_streams(session.client, records.streams, what);
@@ -446,7 +460,6 @@ Outcome run_count(Session& session, const CountOptions& options) {
   const TailOptions where{.streams = what.streams, .shard = what.shard};
   const auto opened = session.client.tail(std::move(what));
   if (!opened) return std::unexpected(with_advice(opened.error()));
-  RecordTally tally(options.by);
   while (!session.interrupted.load()) {
     const auto item = (*opened)->next(kCountWait);
     if (!item) return std::unexpected(with_advice(item.error()));
@@ -455,7 +468,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
       session.terminal.status(gap_text(*gap));
     }
     const std::uint64_t before = tally.total();
-    tally.add(query::counts_in(options.by, *item));
+    TRY(tally.add(query::counts_in(tally.request(), *item)));
     if (tally.total() / kProgressEvery > before / kProgressEvery) {
       session.terminal.progress(fmt::format("{} records counted", grouped(tally.total())));
     }

@@ -24,6 +24,7 @@
 #include "net/client/client.h"
 #include "net/query/query.h"
 #include "net/query/scanner.h"
+#include "net/query/unicode.h"
 #include "net/reading/record_tally.h"
 #include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
@@ -34,6 +35,11 @@
 namespace lignum::cli {
 
 namespace {
+
+bool has_space(std::string_view text) {
+  while (!text.empty() && query::space_bytes(text) == 0) text.remove_prefix(1);
+  return !text.empty();
+}
 
 // host=disk is hot: everything after the operator is the value, although it has no quotes. Other
 // words are queries as they are.
@@ -50,7 +56,7 @@ std::string match_text(const std::string& word) {
       [&](std::string_view conjunction) { return rest.find(conjunction) != std::string::npos; });
   const std::string_view value = rest.substr(found.size());
   const bool needs_quotes =
-      value.empty() || value.find_first_of(" \t\n\"'`()") != std::string_view::npos;
+      value.empty() || has_space(value) || value.find_first_of("\"'`()") != std::string_view::npos;
   // Such as level=error msg=boom: no level has a space in it.
   const bool pasted = name == "level";
   if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
@@ -99,7 +105,7 @@ void FilterWords::declare(CLI::App& verb) {
 }
 
 bool is_filter(std::string_view word) {
-  return word.find_first_of("=<>: \t\n\"'`()") != std::string_view::npos;
+  return has_space(word) || word.find_first_of("=<>:\"'`()") != std::string_view::npos;
 }
 
 Result<std::string> query_of(const FilterWords& words) {

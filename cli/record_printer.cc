@@ -1,8 +1,6 @@
 #include "cli/record_printer.h"
 
 #include <fmt/format.h>
-#include <re2/re2.h>
-#include <re2/stringpiece.h>
 
 #include <algorithm>
 #include <array>
@@ -11,7 +9,6 @@
 #include <chrono>
 #include <cstddef>
 #include <iterator>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,6 +20,7 @@
 #include "net/intake/record_json.h"
 #include "net/logger/log_text.h"
 #include "net/query/condition.h"
+#include "net/query/unicode.h"
 #include "net/records/text_line.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
@@ -45,8 +43,7 @@ Result<FieldChoice> FieldChoice::parse(std::string_view text) {
       return fail(Errc::kInvalidArgument,
                   "write the names of fields like host,user.* or, to hide them, -host,-user.*");
     }
-    TRY_ASSIGN(condition, query::Condition::equals(name));
-    (hides ? choice.hidden_ : choice.shown_).push_back(std::move(condition));
+    (hides ? choice.hidden_ : choice.shown_).push_back(query::Condition::equals(name));
     choice.only_ = choice.only_ || !hides;
   }
   return choice;
@@ -65,6 +62,7 @@ std::vector<FieldView> FieldChoice::chosen(const ReadRecord& record) const {
 
 ContextLines::Piece ContextLines::on_match(const std::string& text) {
   Piece piece{.text = {}, .after_a_break = std::exchange(left_out_, false)};
+  piece.is_cut = piece.after_a_break && before_.size() < size_.before;
   for (const std::string& earlier : before_) piece.text += earlier;
   piece.text += text;
   before_.clear();
@@ -88,33 +86,25 @@ std::optional<ContextLines::Piece> ContextLines::on_other(std::string text) {
   return std::nullopt;
 }
 
-Result<Highlighter> make_highlighter(const std::string& pattern) {
-  // A function object must be copyable.
-  const auto shared = std::make_shared<const re2::RE2>(pattern, RE2::Quiet);
-  if (!shared->ok()) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("'{}' is not a regular expression: {}", pattern, shared->error()));
-  }
-  return [shared](std::string_view text) {
+Highlighter make_highlighter(std::vector<query::Condition> conditions) {
+  return [conditions = std::move(conditions)](std::string_view text) {
+    std::vector<query::Span> spans;
+    for (const query::Condition& condition : conditions) {
+      std::ranges::copy(condition.find_all(text), std::back_inserter(spans));
+    }
+    std::ranges::sort(spans, {}, &query::Span::begin);
     std::string out;
-    const re2::StringPiece whole(text.data(), text.size());
     std::size_t at = 0;
-    re2::StringPiece match;
-    while (at < text.size() && shared->Match(whole, at, text.size(), RE2::UNANCHORED, &match, 1)) {
-      const auto begin = static_cast<std::size_t>(match.data() - text.data());
-      if (match.empty()) {
-        // An empty match shows nothing; step over one byte.
-        out += text.substr(at, begin + 1 - at);
-        at = begin + 1;
-        continue;
-      }
+    for (const query::Span& span : spans) {
+      if (span.end <= at) continue;
+      const std::size_t begin = std::max(at, span.begin);
       out += text.substr(at, begin - at);
       out += "\x1b[7m";
-      out += text.substr(begin, match.size());
+      out += text.substr(begin, span.end - begin);
       out += "\x1b[27m";
-      at = begin + match.size();
+      at = span.end;
     }
-    return at < text.size() ? out + std::string(text.substr(at)) : out;
+    return out.append(text, at);
   };
 }
 

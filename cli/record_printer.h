@@ -59,6 +59,8 @@ class ContextLines {
     std::string text;
     // Records were left out since the last piece.
     bool after_a_break = false;
+    // Some of the records before the match are missing, because of kBytesMax.
+    bool is_cut = false;
   };
   // Returns the match, after the records before it that were not printed yet.
   [[nodiscard]] Piece on_match(const std::string& text);
@@ -75,9 +77,9 @@ class ContextLines {
   bool left_out_ = false;
 };
 
-// Shows matches of an RE2 pattern in reverse video. kInvalidArgument for an invalid pattern.
+// Shows the matches of the conditions in reverse video.
 using Highlighter = std::function<std::string(std::string_view text)>;
-[[nodiscard]] Result<Highlighter> make_highlighter(const std::string& pattern);
+[[nodiscard]] Highlighter make_highlighter(std::vector<query::Condition> conditions);
 
 // Prints a record in an output format. Pure functions.
 //

@@ -54,15 +54,19 @@ lignum_library(lignum_query
   SOURCES
     query/condition.cc
     query/counting.cc
+    query/json_text.cc
+    query/logfmt.cc
     query/parser.cc
+    query/phrase.cc
     query/prefilter.cc
     query/query.cc
     query/scanner.cc
+    query/unicode.cc
     query/words.cc
   APART
     query/matching.cc
   PUBLIC lignum_vocabulary
-  PRIVATE lignum_formats lignum_records Boost::json fmt::fmt PkgConfig::RE2)
+  PRIVATE lignum_formats lignum_records Boost::json fmt::fmt PkgConfig::RE2 PkgConfig::UTF8PROC)
 
 # What nodes say to one another.
 lignum_library(lignum_peer
@@ -148,8 +152,9 @@ lignum_library(lignum_text
   SOURCES
     text/nearest_word.cc
     text/quantity_text.cc
+    text/time_zone.cc
   PUBLIC lignum_vocabulary
-  PRIVATE lignum_records fmt::fmt)
+  PRIVATE lignum_records fmt::fmt ${CCTZ_LIBRARY})
 
 # From lines and JSON to records, and back.
 lignum_library(lignum_intake
@@ -171,6 +176,7 @@ lignum_library(lignum_reading
     reading/reverse_tail.cc
     reading/search_hint.cc
     reading/stream_choice.cc
+    reading/time_buckets.cc
   PUBLIC lignum_client lignum_text Boost::json
   PRIVATE lignum_query lignum_records fmt::fmt)
 

@@ -37,8 +37,10 @@ lignum_library(lignum_files
 lignum_library(lignum_finder
   SOURCES
     finder/finder.cc
+    finder/finder_version.cc
     finder/finder_writer.cc
-  PUBLIC lignum_formats)
+  PUBLIC lignum_formats
+  PRIVATE PkgConfig::UTF8PROC)
 
 # The segmented, append-only log of a group.
 lignum_library(lignum_log

@@ -229,7 +229,9 @@ into JSON.
 
 *--by* _level|DURATION|FIELD_[,...]
 	Count for each level, interval such as 1m, or value of a field. Several are joined with commas, as in
-	host,status; two fields at most.
+	host,status; two fields at most. Members of JSON and pairs of logfmt are fields, too. Hours, days and
+	weeks are local, unless *--utc* is given. Beyond 64 MiB of different values the rarest are counted as
+	(others), and the output gives the largest possible error.
 *--of* _FIELD_
 	Also the sum, average, minimum, maximum and percentiles of the numbers in this field.
 *-o*, *--output* _table|json_

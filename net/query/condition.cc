@@ -1,6 +1,5 @@
 #include "net/query/condition.h"
 
-#include <fmt/format.h>
 #include <re2/re2.h>
 #include <re2/stringpiece.h>
 
@@ -12,99 +11,23 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <system_error>
 #include <tuple>
 #include <utility>
 #include <variant>
+#include <vector>
 
+#include "net/query/phrase.h"
+#include "net/query/unicode.h"
 #include "net/query/words.h"
 #include "raft/base/error.h"
 
 namespace lignum::query {
 
-namespace {
-
-constexpr std::string_view kQuotes = "\"'`";
-
-char small(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
-bool same_letter(char any_case, char small_letter) { return small(any_case) == small_letter; }
-
-bool skip_one_of(std::string_view& text, std::string_view characters) {
-  const bool there = !text.empty() && characters.contains(text.front());
-  text.remove_prefix(there ? 1 : 0);
-  return there;
-}
-
-void skip_space(std::string_view& text) {
-  while (skip_one_of(text, " \t")) {
-  }
-}
-
-std::string literal(std::string_view text) {
-  return re2::RE2::QuoteMeta(re2::StringPiece(text.data(), text.size()));
-}
-
-}  // namespace
-
 bool in_a_word(char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '_'; }
-
-bool has_capital(std::string_view text) {
-  return std::ranges::any_of(text, [](char c) { return c >= 'A' && c <= 'Z'; });
-}
-
-WrittenPair::WrittenPair(std::string_view name, std::string_view value, Extent extent)
-    : name_(name),
-      value_(value),
-      extent_(extent),
-      ignores_case_(extent == Extent::kWords && !has_capital(name) && !has_capital(value)),
-      needles_(needles_of(fmt::format("{} {}", value, name), Stars::kLiteral)) {}
-
-bool WrittenPair::is_in(std::string_view text) const {
-  const auto next = [&](std::string_view rest) {
-    if (!ignores_case_) return rest.find(name_);
-    const auto found = std::ranges::search(rest, name_, same_letter);
-    return found.empty() ? std::string_view::npos
-                         : static_cast<std::size_t>(found.begin() - rest.begin());
-  };
-  bool after_word = false;
-  while (true) {
-    const std::size_t at = next(text);
-    if (at == std::string_view::npos) return false;
-    if (at > 0) after_word = in_a_word(text[at - 1]);
-    const bool begins = !after_word || !in_a_word(name_.front());
-    if (begins && begins_value(text.substr(at + name_.size()))) return true;
-    after_word = in_a_word(text[at]);
-    text.remove_prefix(at + 1);
-  }
-}
-
-// `text` is what follows the name.
-bool WrittenPair::begins_value(std::string_view text) const {
-  skip_one_of(text, kQuotes);
-  skip_space(text);
-  if (!skip_one_of(text, ":=")) return false;
-  if (!value_.starts_with('=')) skip_one_of(text, "=");
-  skip_space(text);
-  if (!kQuotes.contains(value_.front())) skip_one_of(text, kQuotes);
-  const std::string_view found = text.substr(0, value_.size());
-  if (ignores_case_ ? !std::ranges::equal(found, value_, same_letter) : found != value_) {
-    return false;
-  }
-  text.remove_prefix(found.size());
-  if (text.empty()) return true;
-  if (in_a_word(text.front())) return !in_a_word(value_.back());
-  constexpr std::string_view kWithinValues = ".-:/@";
-  const bool continues =
-      kWithinValues.contains(text.front()) && text.size() > 1 && in_a_word(text[1]);
-  return extent_ == Extent::kWords || !continues;
-}
-
-std::string WrittenPair::highlight() const {
-  return fmt::format(R"(({}:{}["'`]?\s*[:=]+\s*["'`]?{}))", ignores_case_ ? "?i" : "?",
-                     literal(name_), literal(value_));
-}
 
 namespace {
 
@@ -157,33 +80,24 @@ namespace {
 // For the program and the states of one pattern. RE2 stays linear when it runs out of it.
 constexpr std::int64_t kPatternBytesMax = std::int64_t{1} << 19;
 
-// The characters between words: all of ASCII but letters, digits and '_', and the punctuation of
-// other scripts.
-constexpr std::string_view kBetween =
-    R"([\x00-/:-@\[-^`{-\x{BF}\x{2000}-\x{206F}\x{2190}-\x{2BFF}\x{3000}-\x{303F}])";
+re2::StringPiece piece_of(std::string_view text) { return {text.data(), text.size()}; }
 
-// The literal text, with `wild` for each star.
-std::string with_stars(std::string_view text, std::string_view wild) {
-  std::string pattern;
-  while (true) {
-    const std::size_t star = text.find('*');
-    pattern += literal(text.substr(0, star));
-    if (star == std::string_view::npos) return pattern;
-    pattern += wild;
-    text.remove_prefix(star + 1);
-  }
+bool has_one_of(std::string_view pattern, std::span<const std::string_view> signs) {
+  return std::ranges::any_of(signs, [&](std::string_view sign) { return pattern.contains(sign); });
 }
 
 // True if a match may depend on what is before or after it. Some patterns only seem to.
 bool looks_around(std::string_view pattern) {
-  return pattern.find_first_of("^$") != std::string_view::npos ||
-         std::ranges::any_of(std::array<std::string_view, 4>{"\\b", "\\B", "\\A", "\\z"},
-                             [&](std::string_view sign) { return pattern.contains(sign); });
+  constexpr auto kAnchors = std::to_array<std::string_view>({"^", "$", "\\b", "\\B", "\\A", "\\z"});
+  // The byte after a value may complete a character that is cut off at the end of the value. These
+  // can tell such a character from U+FFFD.
+  constexpr auto kCodes = std::to_array<std::string_view>({"\\x", "\\p", "\\P", "\\C", "\uFFFD"});
+  return has_one_of(pattern, kAnchors) || has_one_of(pattern, kCodes) ||
+         (pattern.contains('[') && !is_ascii(pattern));
 }
 
-}  // namespace
-
-std::string smart_case(std::string_view pattern) {
+// \S and the like do not count as capital letters.
+Case case_of_pattern(std::string_view pattern) {
   std::string letters;
   for (std::size_t at = 0; at < pattern.size(); ++at) {
     if (pattern[at] == '\\') {
@@ -192,30 +106,39 @@ std::string smart_case(std::string_view pattern) {
       letters += pattern[at];
     }
   }
-  return (has_capital(letters) ? "" : "(?i)") + std::string(pattern);
+  return case_of(letters);
 }
 
-Result<Condition> Condition::compiled(const std::string& pattern, std::string highlight) {
-  re2::RE2::Options options(re2::RE2::Quiet);
-  options.set_max_mem(kPatternBytesMax);
-  auto compiled = std::make_shared<const re2::RE2>(pattern, options);
-  if (!compiled->ok()) return fail(Errc::kInvalidArgument, compiled->error());
-  Condition condition;
-  condition.what_ = Pattern(std::move(compiled));
-  condition.highlight_ = std::move(highlight);
-  return condition;
+// In RE2 nothing matches an invalid byte, not even '.'.
+bool has_match(const re2::RE2& pattern, std::string_view text) {
+  std::string buffer;
+  return re2::RE2::PartialMatch(piece_of(with_valid_utf8(text, buffer)), pattern);
 }
 
-Result<Condition> Condition::equals(std::string_view text) {
+bool matches_glob(std::span<const std::string> parts, std::string_view value) {
+  if (!value.starts_with(parts.front())) return false;
+  value.remove_prefix(parts.front().size());
+  for (const std::string& part : parts.subspan(1, parts.size() - 2)) {
+    const std::size_t at = value.find(part);
+    if (at == std::string_view::npos) return false;
+    value.remove_prefix(at + part.size());
+  }
+  return value.ends_with(parts.back());
+}
+
+}  // namespace
+
+Condition Condition::equals(std::string_view text) {
   Condition condition;
-  if (text.contains('*')) {
-    TRY_ASSIGN(pattern, compiled("(?s)^" + with_stars(text, ".*") + "$", ""));
-    condition = std::move(pattern);
+  Glob parts = split_at_stars(text);
+  condition.needles_ = needles_of(parts);
+  // The same piece has to be in a WrittenPair with this value, which is normalized.
+  if (normalized(text, Case::kExact) == text) condition.piece_ = longest_piece(text);
+  if (parts.size() > 1) {
+    condition.what_ = std::move(parts);
   } else {
     condition.what_ = std::string(text);
   }
-  condition.needles_ = needles_of(text, Stars::kWild);
-  condition.piece_ = longest_piece(text);
   return condition;
 }
 
@@ -225,55 +148,48 @@ Condition Condition::within(NumberRange range) {
   return condition;
 }
 
-Result<Condition> Condition::words(std::string_view text, Stars stars) {
-  std::string body = stars == Stars::kWild ? with_stars(text, R"(\S*)") : literal(text);
-  body = fmt::format("({}:{})", has_capital(text) ? "?" : "?i", body);
-  // The date and the time in 2026-12-22T07:23:15 are words of their own.
-  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
-  const std::string_view after_date = is_digit(text.front()) ? "|[0-9]T" : "";
-  const std::string_view before_time = is_digit(text.back()) ? "|T[0-9]" : "";
-  const std::string before =
-      in_a_word(text.front()) ? fmt::format("(?:^|{}{})", kBetween, after_date) : "";
-  const std::string after =
-      in_a_word(text.back()) ? fmt::format("(?:$|{}{})", kBetween, before_time) : "";
-  TRY_ASSIGN(condition, compiled(before + body + after, body));
-  TRY_ASSIGN(simpler, compiled(body, ""));
-  condition.simpler_ = std::get<Pattern>(simpler.what_);
-  condition.around_ = condition.simpler_;
-  condition.needles_ = needles_of(text, stars);
-  condition.piece_ = longest_piece(text);
-  // Each character takes at least a byte, also in the other case.
-  condition.bytes_min_ = static_cast<std::size_t>(std::ranges::count_if(
-      text, [](char c) { return c != '*' && (static_cast<unsigned char>(c) & 0xC0U) != 0x80U; }));
+Condition Condition::contains(Phrase phrase) {
+  Condition condition;
+  condition.needles_ = phrase.needles();
+  condition.piece_ = phrase.piece();
+  condition.what_ = std::move(phrase);
   return condition;
 }
 
 Result<Condition> Condition::pattern(std::string_view pattern) {
-  const std::string adapted = smart_case(pattern);
-  auto condition = compiled(adapted, adapted);
-  // The error quotes the pattern: as it was written.
-  if (!condition) return compiled(std::string(pattern), "");
-  if (!looks_around(pattern)) condition->around_ = std::get<Pattern>(condition->what_);
+  if (pattern.find_first_of(R"(\.+*?()|[]{}^$)") == std::string_view::npos) {
+    Phrase phrase(pattern, Phrase::Kind::kAnywhere);
+    if (!phrase.empty()) return contains(std::move(phrase));
+  }
+  re2::RE2::Options options(re2::RE2::Quiet);
+  options.set_max_mem(kPatternBytesMax);
+  options.set_case_sensitive(case_of_pattern(pattern) == Case::kExact);
+  auto compiled = std::make_shared<const re2::RE2>(piece_of(pattern), options);
+  if (!compiled->ok()) return fail(Errc::kInvalidArgument, compiled->error());
+  Condition condition;
+  if (!looks_around(pattern)) condition.around_ = compiled;
+  condition.what_ = Pattern(std::move(compiled));
   return condition;
 }
 
 Condition Condition::contains(WrittenPair pair) {
   Condition condition;
-  condition.highlight_ = pair.highlight();
   condition.needles_ = pair.needles();
-  condition.piece_ = longest_piece(pair.value());
+  condition.piece_ = pair.piece();
   condition.what_ = std::move(pair);
   return condition;
 }
 
+bool Condition::is_pattern() const {
+  return std::holds_alternative<Pattern>(what_) || std::holds_alternative<Phrase>(what_) ||
+         std::holds_alternative<Glob>(what_);
+}
+
 bool Condition::holds(std::string_view value) const {
-  if (value.size() < bytes_min_) return false;
-  if (const auto* pattern = std::get_if<Pattern>(&what_)) {
-    const re2::StringPiece text(value.data(), value.size());
-    if (simpler_ && !re2::RE2::PartialMatch(text, *simpler_)) return false;
-    return re2::RE2::PartialMatch(text, **pattern);
-  }
+  if (const auto* phrase = std::get_if<Phrase>(&what_)) return phrase->is_in(value);
+  if (const auto* pattern = std::get_if<Pattern>(&what_)) return has_match(**pattern, value);
   if (const auto* text = std::get_if<std::string>(&what_)) return value == *text;
+  if (const auto* glob = std::get_if<Glob>(&what_)) return matches_glob(*glob, value);
   if (const auto* range = std::get_if<NumberRange>(&what_)) {
     Number number;
     return read_number(value, number) && range->contains(number);
@@ -283,7 +199,23 @@ bool Condition::holds(std::string_view value) const {
 }
 
 bool Condition::may_hold_in(std::string_view text) const {
-  return !around_ || re2::RE2::PartialMatch(re2::StringPiece(text.data(), text.size()), *around_);
+  return !around_ || has_match(*around_, text);
+}
+
+std::vector<Span> Condition::find_all(std::string_view text) const {
+  if (const auto* phrase = std::get_if<Phrase>(&what_)) return phrase->find_all(text);
+  if (const auto* pair = std::get_if<WrittenPair>(&what_)) return pair->find_all(text);
+  std::vector<Span> spans;
+  const auto* const pattern = std::get_if<Pattern>(&what_);
+  re2::StringPiece match;
+  for (std::size_t at = 0;
+       pattern != nullptr && at < text.size() &&
+       (*pattern)->Match(piece_of(text), at, text.size(), re2::RE2::UNANCHORED, &match, 1);) {
+    const auto begin = static_cast<std::size_t>(match.data() - text.data());
+    if (!match.empty()) spans.push_back({.begin = begin, .end = begin + match.size()});
+    at = begin + std::max<std::size_t>(match.size(), 1);
+  }
+  return spans;
 }
 
 }  // namespace lignum::query

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <boost/json/error.hpp>
 #include <boost/json/monotonic_resource.hpp>
 #include <boost/json/parse.hpp>
 #include <boost/json/parse_options.hpp>
@@ -20,6 +21,8 @@
 #include "net/client/client.h"
 #include "net/client/record_fields.h"
 #include "net/query/condition.h"
+#include "net/query/json_text.h"
+#include "net/query/logfmt.h"
 #include "net/records/text_line.h"
 #include "raft/base/payload.h"
 #include "storage/format/level.h"
@@ -129,7 +132,7 @@ class Evaluation {
           is_there = true;
           return node.condition.holds(value);
         });
-        return found ||
+        return found || (is_there && has_punctuated_value(node)) ||
                ((is_message || !is_there) && node.written &&
                 any_text([&](std::string_view text) { return node.written->is_in(text); }));
       }
@@ -147,8 +150,9 @@ class Evaluation {
       if (rest.empty() && judge(field.value)) return true;
       if (any_in_json(field.value, rest, judge)) return true;
     }
-    return characters(record_.value).starts_with('{') &&
-           any_in_json(characters(record_.value), name, judge);
+    const std::string_view message = characters(record_.value);
+    if (message.starts_with('{')) return any_in_json(message, name, judge);
+    return any_pair([&](const LogfmtPair& pair) { return pair.name == name && judge(pair.value); });
   }
 
   // The counterpart of any_value(), for all names.
@@ -165,12 +169,35 @@ class Evaluation {
       if (value.is_array()) visit_below(value, path, visit);
       if (value.is_object()) visit_members(value.get_object(), path += '.', visit);
     }
+    any_pair([&](const LogfmtPair& pair) {
+      visit(pair.name, pair.value);
+      return false;
+    });
     if (!message.starts_with('{') || !parsed(message).is_object()) return;
     path.clear();
     visit_members(parsed(message).get_object(), path, visit);
   }
 
  private:
+  // Like any_logfmt_pair(). A field hides the pairs of its name: "cannot reach host=db1" says
+  // nothing about the host that wrote it.
+  bool any_pair(const std::function<bool(const LogfmtPair&)>& accept) {
+    return any_logfmt_pair(characters(record_.value), [&](const LogfmtPair& pair) {
+      return std::ranges::find(record_.fields, pair.name, &FieldView::name) ==
+                 record_.fields.end() &&
+             accept(pair);
+    });
+  }
+
+  // In prose such as "failed for id=7, retrying" the value of the logfmt pair includes the comma.
+  bool has_punctuated_value(const Node& node) {
+    if (!node.written) return false;
+    const WrittenPair& written = *node.written;
+    return any_pair([&](const LogfmtPair& pair) {
+      return pair.name == node.name && !pair.quoted && written.is_punctuated_value(pair.value);
+    });
+  }
+
   // True if the judge says so for the message, or for the value of a field.
   template <class Holds>
   bool any_text(const Holds& holds) {
@@ -196,8 +223,14 @@ class Evaluation {
     boost::system::error_code error;
     json::parse_options options;
     options.allow_invalid_utf8 = true;
-    json::value value =
-        json::parse(json::string_view(text.data(), text.size()), error, &memory_, options);
+    options.max_depth = kJsonDepthMax;
+    const auto parse = [&](std::string_view source) {
+      return json::parse(json::string_view(source.data(), source.size()), error, &memory_, options);
+    };
+    json::value value = parse(text);
+    if (error == json::error::too_deep || (!error && may_have_long_number(text))) {
+      value = parse(with_excess_quoted(text));
+    }
     return parsed_.emplace_front(text, error ? json::value() : std::move(value)).value;
   }
 

@@ -15,9 +15,9 @@ namespace lignum::query {
 // True if the record matches. Takes time in proportion to the record's size and the query's.
 //
 // A name such as user.id stands for the fields of that name, for the member `id` in a field `user`
-// that has JSON text, and for the same member of a value that is a JSON object. The elements of a
-// JSON array count each for itself. `msg` and `message` are the value of the record, and `key` is
-// its key. If there are several, one has to match.
+// that has JSON text, and for the same member of a value that is a JSON object, or its logfmt pairs
+// of that name. The elements of a JSON array count each for itself. `msg` and `message` are the
+// value of the record, and `key` is its key. If there are several, one has to match.
 //
 // A text is looked for in the value of the record, and in the value of each field.
 [[nodiscard]] bool matches(const Node& node, const ReadRecord& record);

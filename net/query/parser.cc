@@ -15,9 +15,9 @@
 #include <vector>
 
 #include "net/query/condition.h"
+#include "net/query/phrase.h"
 #include "net/query/query.h"
 #include "net/query/scanner.h"
-#include "net/query/words.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 
@@ -402,15 +402,13 @@ class Parser {
 
   Result<Node> words(Node node, const Text& text) {
     node.value = text.characters;
-    const bool nothing = text.bare ? text.characters.find_first_not_of('*') == std::string::npos
-                                   : text.characters.empty();
-    if (nothing) {
+    Phrase phrase(text.characters, text.bare ? Phrase::Kind::kWildcard : Phrase::Kind::kWords);
+    if (phrase.empty()) {
       return in_.refuse(text.begin,
                         "this matches every text; records with a field are found with "
                         "host:*, those without it with -host:*");
     }
-    const auto stars = text.bare ? Stars::kWild : Stars::kLiteral;
-    TRY_ASSIGN(condition, placed(text, Condition::words(text.characters, stars)));
+    TRY_ASSIGN(condition, placed(text, Condition::contains(std::move(phrase))));
     node.condition = std::move(condition);
     return node;
   }

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "net/query/condition.h"
+#include "net/query/unicode.h"
 #include "raft/base/payload.h"
 
 namespace lignum::query {
@@ -18,11 +19,10 @@ std::string_view as_text(Bytes bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-// A word is not stored as it reads if it has a colour in it, an escape of JSON, the Kelvin sign or
-// a long s.
+// A word is not stored as it reads if it has a colour in it, an escape of JSON, or a character that
+// normalization changes.
 bool may_hide_words(std::string_view text) {
-  return std::ranges::any_of(std::string_view("\x1b\\\xE2\xC5"),
-                             [text](char odd) { return text.contains(odd); });
+  return text.contains('\x1b') || text.contains('\\') || may_hide_pieces(text);
 }
 
 // JSON's 1e3 is compared as 1000.

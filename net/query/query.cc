@@ -71,16 +71,13 @@ Share share_of_times(const NumberRange& range, const BatchFacts& batch) {
   return batch.earliest == batch.latest ? Share::kNone : Share::kUnknown;
 }
 
-void collect_highlights(const Node& node, std::string& patterns) {
+void collect_highlights(const Node& node, std::vector<Condition>& conditions) {
   if (node.kind == Node::Kind::kNot) return;
   const bool in_value =
       node.kind == Node::Kind::kText ||
       (node.kind == Node::Kind::kField && (node.name == "msg" || node.name == "message"));
-  if (in_value && !node.condition.highlight().empty()) {
-    if (!patterns.empty()) patterns += '|';
-    patterns += "(?:" + node.condition.highlight() + ")";
-  }
-  for (const Node& child : node.children) collect_highlights(child, patterns);
+  if (in_value) conditions.push_back(node.condition);
+  for (const Node& child : node.children) collect_highlights(child, conditions);
 }
 
 // 07:23 or 2026-12-22, and what follows.
@@ -180,10 +177,10 @@ std::vector<AskedField> Query::asked_fields() const {
   return fields;
 }
 
-std::string Query::highlight() const {
-  std::string patterns;
-  collect_highlights(parsed_->root, patterns);
-  return patterns;
+std::vector<Condition> Query::highlights() const {
+  std::vector<Condition> conditions;
+  collect_highlights(parsed_->root, conditions);
+  return conditions;
 }
 
 std::string quoted(std::string_view text) {

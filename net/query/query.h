@@ -90,8 +90,8 @@ class Query {
   // The fields by name, without those that no record needs to have: -user:*. A text that is a time
   // counts as the field _time.
   [[nodiscard]] std::vector<AskedField> asked_fields() const;
-  // An RE2 pattern for the texts that were looked for. Empty if there are none.
-  [[nodiscard]] std::string highlight() const;
+  // The conditions whose matches in a message are worth highlighting (Condition::find_all).
+  [[nodiscard]] std::vector<Condition> highlights() const;
 
  private:
   Query(Node root, std::string_view text);

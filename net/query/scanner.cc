@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "net/query/condition.h"
+#include "net/query/unicode.h"
 #include "raft/base/error.h"
 
 namespace lignum::query {
@@ -43,7 +44,13 @@ constexpr std::array<Spelling, 19> kOperators = {{{":!=", Operator::kIsNot},
                                                   {">", Operator::kAbove},
                                                   {"<", Operator::kBelow}}};
 
-bool is_space(char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; }
+bool is_space_at(std::string_view text, std::size_t at) { return space_bytes(text.substr(at)) > 0; }
+
+std::size_t after_space(std::string_view text, std::size_t at) {
+  while (const std::size_t bytes = space_bytes(text.substr(at))) at += bytes;
+  return at;
+}
+
 bool is_quote(char c) { return c == '"' || c == '\'' || c == '`'; }
 
 constexpr std::initializer_list<std::string_view> kConjunctions = {"AND", "and", "&&", "OR",
@@ -66,11 +73,9 @@ bool is_bare_name(std::string_view text) {
          fits(text.back()) && std::ranges::all_of(text, continues);
 }
 
-bool Scanner::sees_space() const { return at_end() || is_space(text_[at_]); }
+bool Scanner::sees_space() const { return at_end() || is_space_at(text_, at_); }
 
-void Scanner::skip_space() {
-  while (!at_end() && is_space(text_[at_])) ++at_;
-}
+void Scanner::skip_space() { at_ = after_space(text_, at_); }
 
 bool Scanner::take(char c) {
   const bool there = sees(c);
@@ -79,7 +84,7 @@ bool Scanner::take(char c) {
 }
 
 bool Scanner::ends_word(std::size_t at) const {
-  return at == text_.size() || is_space(text_[at]) || text_[at] == '(' || text_[at] == ')' ||
+  return at == text_.size() || is_space_at(text_, at) || text_[at] == '(' || text_[at] == ')' ||
          text_[at] == '"' || (in_braces_ && (text_[at] == ',' || text_[at] == '}'));
 }
 
@@ -103,15 +108,11 @@ bool Scanner::take_word(Words words) {
 }
 
 std::optional<Scanner::Found> Scanner::comparator_at(std::size_t at) const {
-  const auto after_space = [this](std::size_t from) {
-    while (from < text_.size() && is_space(text_[from])) ++from;
-    return from;
-  };
-  const std::size_t begin = after_space(at);
+  const std::size_t begin = after_space(text_, at);
   const Spelling* const found = operator_at(text_.substr(begin));
   if (found == nullptr) return std::nullopt;
   const std::size_t end = begin + found->text.size();
-  const std::size_t value = after_space(end);
+  const std::size_t value = after_space(text_, end);
   const bool has_value = value < text_.size() && text_[value] != ')' &&
                          !(in_braces_ && ends_word(value) && text_[value] != '"') &&
                          (value == end || length_of(kConjunctions, value) == 0);
@@ -194,7 +195,7 @@ std::unexpected<Error> Scanner::refuse(std::size_t place, std::string_view why) 
     return (static_cast<unsigned char>(c) & 0xC0U) != 0x80U;
   });
   std::size_t end = place;
-  while (end < text_.size() && !is_space(text_[end]) && end - place < kShownMax) ++end;
+  while (end < text_.size() && !is_space_at(text_, end) && end - place < kShownMax) ++end;
   return fail(Errc::kInvalidArgument, fmt::format("character {} ('{}'): {}", characters + 1,
                                                   text_.substr(place, end - place), why));
 }

@@ -23,6 +23,7 @@
 #include "net/client/client.h"
 #include "net/query/counting.h"
 #include "net/text/quantity_text.h"
+#include "net/text/time_zone.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -35,6 +36,10 @@ namespace {
 constexpr TimeUs kSecondUs = 1'000'000;
 constexpr std::size_t kBarMax = 40;
 constexpr std::size_t kNameMax = 60;
+// What the node of a std::map takes beside its element, with the allocator's header.
+constexpr std::size_t kMapNodeBytes = 48;
+// 2^53: a double holds all integers below it.
+constexpr double kWholeMax = 9'007'199'254'740'992.0;
 constexpr std::string_view kHowToCount =
     "write level, a duration such as 1m, the name of a field, or several of them with commas";
 
@@ -75,12 +80,36 @@ std::string figure_text(double figure) {
   return (figure < 0 ? "-" : "") + grouped(static_cast<std::uint64_t>(std::llround(size)));
 }
 
-// For programs. The last digits of a sum depend on the order of its numbers, and are left out.
-std::string figure_json(double figure) {
-  constexpr double kWholeMax = 9e15;
+// For programs. The last digits of a sum or an average depend on the order of its numbers, and are
+// left out.
+std::string figure_json(std::string_view name, double figure) {
+  constexpr double kTwelveDigits = 1e11;
   if (!std::isfinite(figure)) return "null";
-  const bool whole = figure == std::floor(figure) && std::abs(figure) < kWholeMax;
-  return whole ? fmt::format("{:.0f}", figure) : fmt::format("{:.12g}", figure);
+  const double size = std::abs(figure);
+  const bool is_sum = name == "sum" || name == "avg";
+  if (size < kWholeMax && (figure == std::floor(figure) || (is_sum && size >= kTwelveDigits))) {
+    return fmt::format("{:.0f}", figure);
+  }
+  return is_sum ? fmt::format("{:.12g}", figure) : fmt::format("{}", figure);
+}
+
+// True if digits before the decimal point may have been lost, in a number or in a partial sum.
+bool is_rounded(const Numbers& numbers) {
+  const double size = std::max(std::abs(numbers.least), std::abs(numbers.most));
+  const bool may_cancel = numbers.least < 0 && numbers.most > 0;
+  const double sum = may_cancel ? size * static_cast<double>(numbers.count) : std::abs(numbers.sum);
+  return !(sum < kWholeMax);
+}
+
+// The members of a row of JSON that describe its numbers, each after a comma.
+std::string numbers_json(const Numbers& numbers) {
+  std::string text = fmt::format(R"(,"numbers":{})", numbers.count);
+  if (numbers.count == 0) return text;
+  const auto figures = figures_of(numbers);
+  for (std::size_t i = 0; i < kFigures.size(); ++i) {
+    text += fmt::format(R"(,"{}":{})", kFigures.at(i), figure_json(kFigures.at(i), figures.at(i)));
+  }
+  return is_rounded(numbers) ? text + R"(,"rounded":true)" : text;
 }
 
 std::string text_json(const std::optional<std::string>& text) {
@@ -147,64 +176,120 @@ Result<CountBy> RecordTally::parse_by(std::string_view text) {
   return by;
 }
 
-RecordTally::Row& RecordTally::row_for(RecordGroup group, bool others) {
-  if (others) group = {.time = group.time, .level = group.level};
-  const auto [found, is_new] = rows_.try_emplace({group, others});
-  if (is_new) found->second = {.group = std::move(group), .others = others};
-  return found->second;
+RecordTally::RecordTally(CountBy by, TimeZone zone, std::size_t bytes_max)
+    : by_(std::move(by)),
+      buckets_(by_.interval, std::move(zone)),
+      request_(by_),
+      bytes_max_(bytes_max) {
+  request_.interval = buckets_.resolution();
 }
 
-void RecordTally::add(const Counts& counts) {
+void RecordTally::Series::add(const Place& place, std::uint64_t more, const Numbers* numbers) {
+  const auto [found, is_new] = cells.try_emplace(place);
+  if (is_new) bytes += kMapNodeBytes + sizeof *found;
+  Cell& cell = found->second;
+  cell.records += more;
+  records += more;
+  if (numbers == nullptr) return;
+  const std::size_t before = cell.numbers.rounded.size();
+  query::add_numbers(cell.numbers, *numbers);
+  bytes += (cell.numbers.rounded.size() - before) * (kMapNodeBytes + 2 * sizeof(double));
+}
+
+Result<void> RecordTally::add(const Counts& counts) {
   for (const auto& [group, records] : counts.records) {
+    const auto found = counts.numbers.find(group);
+    const Numbers* const numbers = found == counts.numbers.end() ? nullptr : &found->second;
     total_ += records;
-    Values values(group.value, group.second_value);
-    const bool has_values = values != Values();
-    const bool room = (values_.size() < kValuesMax || values_.contains(values)) &&
-                      (rows_.size() < kGroupsMax || rows_.contains({group, false}));
-    if (has_values && room) values_[std::move(values)] += records;
-    Row& row = row_for(group, has_values && !room);
-    row.records += records;
-    if (const auto found = counts.numbers.find(group); found != counts.numbers.end()) {
-      query::add_numbers(row.numbers, found->second);
-      with_numbers_ += found->second.count;
+    if (numbers != nullptr) with_numbers_ += numbers->count;
+    const Place place(start_of(group.time), group.level);
+    if (!group.value && !group.second_value) {
+      without_.add(place, records, numbers);
+      continue;
     }
+    has_field_ = has_field_ || group.value.has_value();
+    has_second_field_ = has_second_field_ || group.second_value.has_value();
+    const auto [value, is_new] = values_.try_emplace({group.value, group.second_value});
+    Series& series = value->second;
+    const std::size_t before = series.bytes;
+    if (is_new) {
+      series.error_max = error_max_;
+      series.bytes = kMapNodeBytes + sizeof *value + group.value.value_or("").size() +
+                     group.second_value.value_or("").size();
+    }
+    series.add(place, records, numbers);
+    value_bytes_ += series.bytes - before;
+    if (value_bytes_ > bytes_max_) evict();
   }
   for (const std::string& name : counts.other_fields) {
     if (names_.size() < query::kOtherFieldsMax) names_.insert(name);
   }
+  if (without_.bytes + others_.bytes <= 2 * bytes_max_) return {};
+  return fail(Errc::kTooLarge,
+              fmt::format("the rows of this count take more than {}; count by a longer duration, "
+                          "or over a shorter time",
+                          exact_size(2 * bytes_max_)));
+}
+
+void RecordTally::move_to_others(SeriesMap::iterator value) {
+  for (const auto& [place, cell] : value->second.cells) {
+    others_.add(place, cell.records, &cell.numbers);
+  }
+  value_bytes_ -= value->second.bytes;
+  values_.erase(value);
+}
+
+void RecordTally::evict() {
+  const auto upper_bound = [](SeriesMap::iterator value) {
+    return value->second.records + value->second.error_max;
+  };
+  std::vector<SeriesMap::iterator> rarest;
+  rarest.reserve(values_.size());
+  for (auto value = values_.begin(); value != values_.end(); ++value) rarest.push_back(value);
+  std::ranges::sort(rarest, {}, upper_bound);
+  for (const SeriesMap::iterator value : rarest) {
+    if (value_bytes_ <= bytes_max_ / 4 * 3) break;
+    error_max_ = std::max(error_max_, upper_bound(value));
+    move_to_others(value);
+  }
 }
 
 void RecordTally::keep_most_frequent(std::size_t count) {
-  std::vector<std::pair<Values, std::uint64_t>> all(values_.begin(), values_.end());
-  std::ranges::sort(all, [](const auto& left, const auto& right) {
-    return std::tie(right.second, left.first) < std::tie(left.second, right.first);
+  std::vector<SeriesMap::iterator> all;
+  all.reserve(values_.size());
+  for (auto value = values_.begin(); value != values_.end(); ++value) all.push_back(value);
+  std::ranges::sort(all, [](auto left, auto right) {
+    return std::tie(right->second.records, left->first) <
+           std::tie(left->second.records, right->first);
   });
-  all.resize(std::min(all.size(), count));
-  values_ = {all.begin(), all.end()};
-  for (auto& [key, row] : std::exchange(rows_, {})) {
-    const Values values(row.group.value, row.group.second_value);
-    const bool goes = values != Values() && !values_.contains(values);
-    Row& kept = row_for(std::move(row.group), row.others || goes);
-    kept.records += row.records;
-    query::add_numbers(kept.numbers, row.numbers);
-  }
+  for (std::size_t i = count; i < all.size(); ++i) move_to_others(all[i]);
 }
 
 std::optional<std::string> RecordTally::missing_field() const {
   if (total_ == 0) return std::nullopt;
-  const auto none_has = [this](std::optional<std::string> Values::* member) {
-    return std::ranges::none_of(values_,
-                                [&](const auto& each) { return (each.first.*member).has_value(); });
-  };
-  if (!by_.field.empty() && none_has(&Values::first)) return by_.field;
-  if (!by_.second_field.empty() && none_has(&Values::second)) return by_.second_field;
+  if (!by_.field.empty() && !has_field_) return by_.field;
+  if (!by_.second_field.empty() && !has_second_field_) return by_.second_field;
   return std::nullopt;
 }
 
 std::vector<RecordTally::Row> RecordTally::rows() const {
   std::vector<Row> rows;
-  rows.reserve(rows_.size());
-  for (const auto& [key, row] : rows_) rows.push_back(row);
+  const auto add_rows = [&](const Values& values, const Series& series) {
+    const bool others = &series == &others_;
+    for (const auto& [place, cell] : series.cells) {
+      rows.push_back({.group = {.time = place.first,
+                                .level = place.second,
+                                .value = values.first,
+                                .second_value = values.second},
+                      .others = others,
+                      .records = cell.records,
+                      .error_max = others ? error_max_ : series.error_max,
+                      .numbers = cell.numbers});
+    }
+  };
+  for (const auto& [values, series] : values_) add_rows(values, series);
+  add_rows({}, without_);
+  add_rows({}, others_);
   std::ranges::sort(rows, {}, [](const Row& row) {
     const RecordGroup& group = row.group;
     const bool without = !row.others && !group.value && !group.second_value;
@@ -219,16 +304,17 @@ std::vector<RecordTally::Row> RecordTally::printed_rows() const {
   const std::size_t keys = key_names().size();
   if (keys == 0) all.resize(1);
   if (keys != 1 || by_.interval == 0 || all.empty()) return all;
-  const TimeUs first = all.front().group.time;
-  const auto last = static_cast<std::uint64_t>((all.back().group.time - first) / by_.interval);
-  if (last >= kRowsMax) return all;
-  std::vector<Row> filled(last + 1);
-  for (std::size_t i = 0; i < filled.size(); ++i) {
-    filled[i].group.time = first + static_cast<TimeUs>(i) * by_.interval;
-  }
+  if (std::cmp_greater_equal((all.back().group.time - all.front().group.time) / by_.interval,
+                             kRowsMax))
+    return all;
+  std::vector<Row> filled;
+  TimeUs next = all.front().group.time;
   for (Row& row : all) {
-    const auto place = static_cast<std::size_t>((row.group.time - first) / by_.interval);
-    filled[place] = std::move(row);
+    for (; next < row.group.time; next = buckets_.next_start(next)) {
+      filled.emplace_back().group.time = next;
+    }
+    next = buckets_.next_start(row.group.time);
+    filled.push_back(std::move(row));
   }
   return filled;
 }
@@ -261,6 +347,21 @@ std::string key_cell(const std::optional<std::string>& key) {
   return key ? shortened(visible(*key)) : "(none)";
 }
 
+// The lines below a table that say what is not exact.
+std::string caveats(const std::vector<RecordTally::Row>& rows, std::uint64_t error_max) {
+  std::string text;
+  if (error_max > 0) {
+    text += fmt::format(
+        "approximate: too many different values; each may have up to {} more records, which are "
+        "counted in (others)\n",
+        grouped(error_max));
+  }
+  if (std::ranges::any_of(rows, is_rounded, &RecordTally::Row::numbers)) {
+    text += "approximate: numbers and sums with more than 15 digits are rounded\n";
+  }
+  return text;
+}
+
 }  // namespace
 
 std::string RecordTally::chart(Zone zone) const {
@@ -290,7 +391,8 @@ std::string RecordTally::chart(Zone zone) const {
       cells.emplace_back(std::max<std::uint64_t>(1, row.records * kBarMax / most), '#');
     }
   }
-  return aligned(lines, names.size(), 1 + (has_figures ? kFigures.size() : 0));
+  return aligned(lines, names.size(), 1 + (has_figures ? kFigures.size() : 0)) +
+         caveats(all, error_max_);
 }
 
 std::string RecordTally::json() const {
@@ -310,11 +412,8 @@ std::string RecordTally::json() const {
     }
     if (row.others) text += R"("others":true,)";
     text += fmt::format(R"("records":{})", row.records);
-    if (!by_.of.empty()) text += fmt::format(R"(,"numbers":{})", row.numbers.count);
-    for (std::size_t i = 0; row.numbers.count > 0 && i < kFigures.size(); ++i) {
-      text +=
-          fmt::format(R"(,"{}":{})", kFigures.at(i), figure_json(figures_of(row.numbers).at(i)));
-    }
+    if (row.error_max > 0) text += fmt::format(R"(,"error_max":{})", row.error_max);
+    if (!by_.of.empty()) text += numbers_json(row.numbers);
     text += "}\n";
   }
   return text;

@@ -59,6 +59,8 @@ std::string advice_for(std::string_view name, const Names& others) {
 
 struct Sample {
   std::uint64_t records = 0;
+  // No record is outside of the sample.
+  bool is_all = false;
   Names names;
   // About a value that goes on where the wanted one ends: ssh.service, web1.example.com.
   std::optional<std::string> longer;
@@ -86,14 +88,19 @@ Sample sample(Client& client, const TailOptions& where, std::vector<query::Asked
   const auto deadline = std::chrono::steady_clock::now() + kPatience;
   while (tail && std::chrono::steady_clock::now() < deadline) {
     const auto item = (*tail)->next(std::chrono::milliseconds(100));
-    if (!item || std::holds_alternative<Tail::End>(*item)) break;
+    if (!item) break;
+    if (std::holds_alternative<Tail::End>(*item)) {
+      found.is_all = found.records < kSampleMax;
+      break;
+    }
     const auto* const record = std::get_if<ReadRecord>(&*item);
     if (record == nullptr) continue;
     ++found.records;
-    for (const FieldView& field : record->fields) {
-      found.names.emplace(field.name);
-      if (!found.longer) found.longer = longer_value(field, wanted);
-    }
+    query::each_value(*record, [&](std::string_view name, std::string_view value) {
+      if (!query::is_listed(name) || name == "key") return;
+      found.names.emplace(name);
+      if (!found.longer) found.longer = longer_value({.name = name, .value = value}, wanted);
+    });
     std::erase_if(asked, [&](const query::AskedField& field) {
       return query::value_of(field.name, *record).has_value();
     });
@@ -126,10 +133,10 @@ std::optional<std::string> search_hint(Client& client, const TailOptions& where,
     return "the time of a record is not in its text; it is chosen beside the query";
   }
   std::string text = missing_field_text(asked.front().name, found.names);
-  if (found.records < kSampleMax) return text;
+  if (found.is_all) return text;
   constexpr std::string_view kAll = "no record";
-  return fmt::format("none of the newest {} records{}", grouped(kSampleMax),
-                     text.substr(kAll.size()));
+  return fmt::format("none of {}{} records{}", found.records == kSampleMax ? "the newest " : "",
+                     grouped(found.records), text.substr(kAll.size()));
 }
 
 }  // namespace lignum

@@ -21,6 +21,7 @@
 #include <utility>
 
 #include "net/records/time_text.h"
+#include "net/text/time_zone.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -144,12 +145,21 @@ std::optional<TimeUs> time_ago(std::string_view text, TimeUs now) {
   return std::max<TimeUs>(0, now - std::llround(*ago));
 }
 
+// A time without a zone of its own is in `zone`.
+std::optional<TimeUs> moment_in(const TimeZone& zone, records::WrittenTime written, TimeUs now) {
+  if (written.offset || !written.zone.empty()) return records::moment_of(written, now);
+  written.offset = 0;
+  const auto clock = records::moment_of(written, now + zone.offset_at(now));
+  return clock ? std::optional(zone.first_moment_of(*clock)) : std::nullopt;
+}
+
 // The moment that `text` names as a whole: a date, mostly with a time of day. kInvalidArgument for
 // a date that the calendar does not have. Nothing if it has another form.
-std::optional<Result<TimeUs>> calendar_time(std::string_view text, TimeUs now) {
+std::optional<Result<TimeUs>> calendar_time(std::string_view text, TimeUs now,
+                                            const TimeZone& zone) {
   const auto written = records::leading_time(text);
   if (!written || written->length != text.size()) return std::nullopt;
-  if (const auto time = records::moment_of(*written, now)) return *time;
+  if (const auto time = moment_in(zone, *written, now)) return *time;
   if (!written->zone.empty()) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}': {} is the name of several time zones; write an offset such as "
@@ -174,7 +184,7 @@ std::time_t whole_seconds(TimeUs time) {
 }
 
 // "10:00", "today", "yesterday 18:00": a time of day, midnight if it is left out.
-std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now) {
+std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now, const TimeZone& zone) {
   constexpr std::string_view kToday = "today";
   constexpr std::string_view kYesterday = "yesterday";
   const bool yesterday = text.starts_with(kYesterday);
@@ -194,8 +204,9 @@ std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now) {
     return std::nullopt;
   }
   // The day is that of the zone.
-  const std::time_t seconds = whole_seconds(now) + std::time_t{written.offset.value_or(0)} * 60;
-  const std::tm day = broken_down(seconds, written.offset ? Zone::kUtc : Zone::kLocal);
+  const TimeUs offset =
+      written.offset ? TimeUs{*written.offset} * 60 * kUsPerSecond : zone.offset_at(now);
+  const std::tm day = broken_down(whole_seconds(now + offset), Zone::kUtc);
   const std::chrono::year_month_day today(std::chrono::year(day.tm_year + 1900),
                                           std::chrono::month(static_cast<unsigned>(day.tm_mon + 1)),
                                           std::chrono::day(static_cast<unsigned>(day.tm_mday)));
@@ -204,7 +215,7 @@ std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now) {
   written.year = static_cast<int>(date.year());
   written.month = static_cast<int>(static_cast<unsigned>(date.month()));
   written.day = static_cast<int>(static_cast<unsigned>(date.day()));
-  return records::moment_of(written, now);
+  return moment_in(zone, written, now);
 }
 
 }  // namespace
@@ -272,7 +283,7 @@ Result<std::chrono::milliseconds> parse_wait(std::string_view text) {
 Result<TimeUs> parse_calendar_time(std::string_view text) {
   const auto written = records::leading_time(text);
   if (written && written->year) {
-    if (auto time = calendar_time(text, 0)) return *std::move(time);
+    if (auto time = calendar_time(text, 0, TimeZone::local())) return *std::move(time);
   }
   return fail(Errc::kInvalidArgument,
               fmt::format("'{}' is not a time; write it like 2026-11-23T10:00:00Z", text));
@@ -284,15 +295,19 @@ bool is_time_of_day(std::string_view text) {
 }
 
 Result<TimeUs> parse_time(std::string_view text, TimeUs now) {
+  return parse_time(text, now, TimeZone::local());
+}
+
+Result<TimeUs> parse_time(std::string_view text, TimeUs now, const TimeZone& zone) {
   if (text == "now") return now;
-  if (const auto time = time_of_day(text, now)) return *time;
+  if (const auto time = time_of_day(text, now, zone)) return *time;
   if (text.starts_with('@')) {
     const auto seconds = leading_number(text.substr(1));
     if (seconds && seconds->rest.empty() && seconds->value < kYear10000) {
       return static_cast<TimeUs>(std::llround(seconds->value * kUsPerSecond));
     }
   }
-  if (auto time = calendar_time(text, now)) return *std::move(time);
+  if (auto time = calendar_time(text, now, zone)) return *std::move(time);
   if (const auto time = records::unix_time(text)) return *time;
   if (const auto time = time_ago(text, now)) return *time;
   return fail(Errc::kInvalidArgument,

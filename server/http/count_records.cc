@@ -18,6 +18,7 @@
 #include "net/query/counting.h"
 #include "net/reading/record_tally.h"
 #include "net/text/quantity_text.h"
+#include "net/text/time_zone.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
@@ -84,12 +85,16 @@ boost::json::object chart_json(const RecordTally& tally, const CountBy& by, bool
       out[row.others ? "others" : "none"] = row.records;
     }
   }
-  return {{"step_ms", by.interval / 1000}, {"complete", complete}, {"rows", std::move(rows)}};
+  boost::json::object chart{{"step_ms", by.interval / 1000},
+                            {"complete", complete && tally.error_max() == 0}};
+  if (tally.error_max() > 0) chart["error_max"] = tally.error_max();
+  chart["rows"] = std::move(rows);
+  return chart;
 }
 
 // Returns false if the chart has not all records: it took too long, would have too many rows, or
 // some cannot be read.
-Result<bool> count_chart(Exchange& exchange, Tail& tail, const CountBy& by, RecordTally& tally) {
+Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
   std::set<TimeUs> times;
   bool whole = true;
@@ -97,12 +102,13 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, const CountBy& by, Reco
     TRY_ASSIGN(item, tail.next(kCountsWait));
     if (std::holds_alternative<Tail::End>(item)) return whole;
     whole = whole && !unreadable_text(item);
-    Counts counts = query::counts_in(by, item);
-    const std::size_t too_many = std::erase_if(counts.records, [&times](const auto& counted) {
-      if (times.size() < kChartRowsMax) times.insert(counted.first.time);
-      return !times.contains(counted.first.time);
+    Counts counts = query::counts_in(tally.request(), item);
+    const std::size_t too_many = std::erase_if(counts.records, [&](const auto& counted) {
+      const TimeUs start = tally.start_of(counted.first.time);
+      if (times.size() < kChartRowsMax) times.insert(start);
+      return !times.contains(start);
     });
-    tally.add(counts);
+    TRY(tally.add(counts));
     if (too_many > 0) break;
   }
   return false;
@@ -112,16 +118,19 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, const CountBy& by, Reco
 
 Replied count_records(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
-  TRY(request.check_parameters({"query", "since", "until", "by", "of", "step", "limit", "shard"}));
+  TRY(request.check_parameters(
+      {"query", "since", "until", "by", "of", "step", "limit", "shard", "tz"}));
+  auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
+  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
   const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
   TRY_ASSIGN(wish, record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
-  wish.options.count = by;
+  RecordTally tally(by, *std::move(zone));
+  wish.options.count = tally.request();
   TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish)));
-  RecordTally tally(by);
   if (request.parameter("step")) {
-    TRY_ASSIGN(complete, count_chart(exchange, *tail, by, tally));
+    TRY_ASSIGN(complete, count_chart(exchange, *tail, tally));
     tally.keep_most_frequent(limit.value_or(kChartValues));
     return Reply{.body = boost::json::serialize(chart_json(tally, by, complete)) + "\n"};
   }
@@ -132,7 +141,7 @@ Replied count_records(const Backend& backend, Exchange& exchange) {
     if (const auto text = unreadable_text(item)) {
       return fail(Errc::kCorrupt, *text + "; 'logctl count --skip-gaps' counts the others");
     }
-    tally.add(query::counts_in(by, item));
+    TRY(tally.add(query::counts_in(tally.request(), item)));
   }
   if (limit) tally.keep_most_frequent(*limit);
   return Reply{.type = "application/x-ndjson", .body = tally.json()};

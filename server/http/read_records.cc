@@ -28,6 +28,7 @@
 #include "net/reading/search_hint.h"
 #include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
+#include "net/text/time_zone.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -54,7 +55,9 @@ std::vector<std::string> split(std::string_view names) {
 Result<std::optional<TimeUs>> time_of(const Request& request, std::string_view name, TimeUs now) {
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
-  const auto time = parse_time(*text, now);
+  const auto zone_name = request.parameter("tz");
+  TRY_ASSIGN(zone, zone_name ? TimeZone::named(*zone_name) : TimeZone::local());
+  const auto time = parse_time(*text, now, zone);
   if (time) return *time;
   return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
 }
@@ -69,6 +72,9 @@ Result<void> set_shard(const Request& request, RecordWish& wish) {
   if (!shard) return {};
   if (wish.names.size() != 1 || has_pattern(wish.names)) {
     return fail(Errc::kInvalidArgument, "shard needs the name of one stream");
+  }
+  if (*shard > UINT32_MAX) {
+    return fail(Errc::kInvalidArgument, fmt::format("shard: {} is out of range", *shard));
   }
   wish.options.shard = ShardNumber(static_cast<std::uint32_t>(*shard));
   if (from) wish.options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*from)};

@@ -203,6 +203,10 @@ Sieve::Leaf Sieve::make_leaf(const Node& node) {
     leaf.by_code.push_back(
         share_if(of_levels ? (level_bit(level_of_code(*leaf.column, code)) & node.levels) != 0
                            : node.condition.holds(value)));
+    // Such a value matches if it comes from a logfmt pair, which the column does not record.
+    if (node.written && node.written->is_punctuated_value(value)) {
+      leaf.by_code.back() = Share::kUnknown;
+    }
   }
   return leaf;
 }

@@ -276,6 +276,9 @@ wire::BalanceState Balancer::describe(const ServiceContext& context, const MetaG
     out.set_to(step.to.value());
     out.set_reason(step.reason);
   }
+  if (std::cmp_greater_equal(state.next_size(), kStepsShownMax)) {
+    state.add_remarks(fmt::format("only the next {} moves are listed", kStepsShownMax));
+  }
   if (state.next().empty() && waits.empty()) state.add_remarks(why_no_move(*table));
   add_disk_remarks(known_.last, state.on(), state);
   return state;

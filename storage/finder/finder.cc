@@ -16,6 +16,7 @@
 
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "storage/finder/finder_version.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
@@ -109,7 +110,7 @@ void Finder::read_directory(ShardKey shard) {
   const Payload first = read(0, kFinderHeadBytes);
   const Bytes head = first.bytes();
   damaged_ = head.size() != kFinderHeadBytes || load_le<std::uint32_t>(head) != kFinderMagic ||
-             load_le<std::uint32_t>(head, 4) != kFinderVersion ||
+             load_le<std::uint32_t>(head, 4) != finder_version() ||
              load_le<std::uint64_t>(head, 8) != key_.low ||
              load_le<std::uint64_t>(head, 16) != key_.high;
   if (damaged_) return;

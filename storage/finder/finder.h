@@ -31,10 +31,7 @@
 namespace lignum::storage {
 
 inline constexpr std::uint32_t kFinderMagic = 0x444E464C;  // "LFND"
-// To be raised when the bytes change, or what counts as a word or a value. Finders of other
-// versions are built again.
-inline constexpr std::uint32_t kFinderVersion = 1;
-// Magic u32, version u32, key 16 bytes, size of the directory u32.
+// Magic u32, finder_version() u32, key 16 bytes, size of the directory u32.
 inline constexpr std::size_t kFinderHeadBytes = 28;
 
 // The words are a Bloom filter for each block, stored so that a search reads one page for a word:

@@ -14,6 +14,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/finder/finder.h"
+#include "storage/finder/finder_version.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_codec.h"
@@ -303,7 +304,7 @@ Result<Buffer> FinderWriter::encode(const Hash128& key) {
   }
   Buffer head(kFinderHeadBytes);
   store_le<std::uint32_t>(head, 0, kFinderMagic);
-  store_le<std::uint32_t>(head, 4, kFinderVersion);
+  store_le<std::uint32_t>(head, 4, finder_version());
   store_le<std::uint64_t>(head, 8, key.low);
   store_le<std::uint64_t>(head, 16, key.high);
   store_le<std::uint32_t>(head, 24, static_cast<std::uint32_t>(directory.size()));

@@ -14,6 +14,7 @@
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"
+#include "net/query/condition.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -209,9 +210,7 @@ TEST_F(Printer, ColoursByLevelOutsideOfWhatIsHighlighted) {
   PrintOptions options = as(OutputFormat::kCat);
   options.color = true;
   EXPECT_EQ(print_record(record("hot"), options), "\x1b[1;33mhot\x1b[0m\n");
-  const auto highlighter = make_highlighter("o");
-  ASSERT_TRUE(highlighter);
-  options.decorate = *highlighter;
+  options.decorate = make_highlighter({*query::Condition::pattern("o")});
   EXPECT_EQ(print_record(record("hot foo"), options),
             "\x1b[1;33mh\x1b[7mo\x1b[27mt f\x1b[7mo\x1b[27m\x1b[7mo\x1b[27m\x1b[0m\n");
   options.format = OutputFormat::kJson;
@@ -219,11 +218,9 @@ TEST_F(Printer, ColoursByLevelOutsideOfWhatIsHighlighted) {
 }
 
 TEST(Highlighter, StepsOverEmptyMatches) {
-  const auto highlighter = make_highlighter("x*");
-  ASSERT_TRUE(highlighter);
-  EXPECT_EQ((*highlighter)("axxb"), "a\x1b[7mxx\x1b[27mb");
-  EXPECT_EQ((*highlighter)(""), "");
-  EXPECT_FALSE(make_highlighter("("));
+  const auto highlighter = make_highlighter({*query::Condition::pattern("x*")});
+  EXPECT_EQ(highlighter("axxb"), "a\x1b[7mxx\x1b[27mb");
+  EXPECT_EQ(highlighter(""), "");
 }
 
 TEST(OutputFormats, AreNamed) {
@@ -285,6 +282,16 @@ TEST(ReadBack, WhatIsNoRecordIsRefusedByName) {
     ASSERT_FALSE(record) << line;
     EXPECT_EQ(record.error().code(), Errc::kInvalidArgument);
     EXPECT_THAT(record.error().message(), HasSubstr(std::string(complaint)));
+  }
+}
+
+TEST(ContextLines, SaysWhenTheByteLimitCutsTheRecordsBeforeAMatch) {
+  ContextLines context({.before = 2});
+  for (const std::size_t extra : {0U, 1U}) {
+    EXPECT_FALSE(context.on_other("dropped by the count"));
+    EXPECT_FALSE(context.on_other(std::string(ContextLines::kBytesMax - 1 + extra, 'x')));
+    EXPECT_FALSE(context.on_other("y"));
+    EXPECT_EQ(context.on_match("match").is_cut, extra == 1);
   }
 }
 

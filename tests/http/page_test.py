@@ -14,6 +14,7 @@ import shutil
 import sys
 import tempfile
 import time
+import urllib.parse
 
 from browser import Browser
 from node import Node
@@ -50,7 +51,7 @@ WEB = [{"time": f"2026-12-01T10:{n // 60:02}:{n % 60:02}Z", "level": "error" if 
 ODD_VALUES = ["a*b", "axb", "A*B", "a*", "two words", 'say "hi"', "back\\slash\\", "\\*\"", "<img src=x>",
               "größe 日本", "", "OR", "1..5", "line\nbreak", "it's (so)", "=1+2", "http://a/b?c=d"]
 ODD = [{"time": "2026-12-01T10:00:00Z", "msg": "odd", "v": value, "my name:": value}
-       for value in ODD_VALUES] + [{"time": "2026-12-01T10:00:00Z", "msg": "no field, but v=axb"}]
+       for value in ODD_VALUES] + [{"time": "2026-12-01T10:00:00Z", "msg": "no field, but /?v=axb"}]
 NESTED = ['{"msg":"paid","user":{"id":12345678901234567891},"tags":["a","b"]}',
           '{"msg":"left","user":{"id":7},"tags":["b"]}']
 
@@ -265,6 +266,54 @@ def check_chart(page):
     page.click("#legend button:nth-child(3)")
     page.expect_filter("host=old")
     page.expect_records(60)
+
+
+def check_words_of_all_scripts_are_highlighted(page):
+    append(page.node, "scripts", [{"time": "2026-12-01T10:00:00Z",
+                                   "msg": "İ订单８８４１２支付 Straße ΟΔΟΣ cafe\u0301 timeout time"}])
+    page.show(f"#streams=scripts&q={urllib.parse.quote('88412 支付 strasse οδος café time')}{PAST}")
+    page.expect("[...CSS.highlights.get('found') || []]"
+                ".map(range => range.startContainer.data.slice(range.startOffset, range.endOffset))",
+                ["８８４１２", "支付", "Straße", "ΟΔΟΣ", "cafe\u0301", "time"])
+
+
+def check_logfmt_pairs_are_fields(page):
+    append(page.node, "pairs", [{"time": "2026-12-01T10:00:00Z", "msg": f'done path="{path}" /?a=1'}
+                                for path in ["/a b", "/a b", "/c"]])
+    page.show(f"#streams=pairs{PAST}")
+    page.open_field("path")
+    page.expect("fieldNames()", ["level", "key", "path"])
+    page.expect_texts(values("path"), ["/a b 2 67%", "/c 1 33%"])
+
+
+def check_bars_are_local_days(page):
+    times = ["2026-10-24T21:59:00Z", "2026-10-24T22:00:00Z", "2026-10-25T22:59:00Z", "2026-10-25T23:00:00Z"]
+    append(page.node, "days", [{"time": time, "msg": "tick"} for time in times])
+    bars = "[...chart.bars].map(([start, bar]) => [isoTime(start).slice(5, 16), sum([...bar.values()])])"
+    page.call("Emulation.setTimezoneOverride", timezoneId="Europe/Berlin")
+    try:
+        page.show("#streams=days&since=2026-08-01T00:00:00Z&until=2026-11-01T00:00:00Z")
+        page.expect(bars, [["10-23T22:00", 1], ["10-24T22:00", 2], ["10-25T23:00", 1]])
+        page.expect("[barEnd(Date.parse('2026-10-24T22:00Z'), day), barStart(Date.parse('2026-10-25T04:00Z'), 6 * hour)]"
+                    ".map(ms => isoTime(ms).slice(5, 16))", ["10-25T23:00", "10-24T22:00"])
+    finally:
+        page.call("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
+    page.show("#streams=days&since=2026-08-02T00:00:00Z&until=2026-11-01T00:00:00Z")
+    page.expect("chart.hasRange && !chart.isBusy")
+    page.run("Intl.DateTimeFormat = () => ({resolvedOptions: () => ({timeZone: 'Not/Installed'})}); readCounts()")
+    page.expect(f"[isZoneUnknown, {bars}]", [True, [["10-24T18:30", 2], ["10-25T18:30", 2]]])
+
+
+def check_approximate_counts_say_so(page):
+    page.show(f"#streams=web&by=host{PAST}")
+    page.expect_texts("#legend button", ["web1 760", "web2 380", "old 60"])
+    # tests/http/counts_test.py checks that the server answers like this.
+    page.run("""window.fetch = (real => async (path, options) => !path.includes('/counts') ? real(path, options) :
+        new Response(path.includes('step=') ? '{"complete":false,"error_max":3,"rows":[]}' :
+            '{"value":"a","records":9}\\n{"others":true,"records":5,"error_max":3}'))(fetch);
+        go({query: 'status=500'})""")
+    note = "Approximate: each value may have up to 3 more records"
+    page.expect(f"[$('chart-note').textContent, texts('#fields p').includes('{note}')]", [note, True])
 
 
 def check_live_chart(page):

@@ -36,6 +36,8 @@ lignum_test(message_tests SOURCES message_tests.cc
 
 lignum_test(query_tests SOURCES query_tests.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
+lignum_test(tally_tests SOURCES tally_tests.cc
+  LIBRARIES lignum_reading lignum_query fmt::fmt LABELS unit)
 
 lignum_test(raft_codec_tests SOURCES raft_codec_tests.cc
   LIBRARIES lignum_peer lignum_peer_schema lignum_formats LABELS unit)

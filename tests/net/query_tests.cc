@@ -16,6 +16,10 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/query/condition.h"
+#include "net/query/json_text.h"
+#include "net/query/matching.h"
+#include "net/query/unicode.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
@@ -25,6 +29,7 @@ namespace lignum::query {
 namespace {
 
 using testing::Each;
+using testing::ElementsAre;
 using testing::Gt;
 using testing::HasSubstr;
 
@@ -48,6 +53,15 @@ class QueryTest : public testing::Test {
   void set(std::string_view value, std::vector<FieldView> fields = {}) {
     value_ = value;
     fields_ = std::move(fields);
+  }
+  // Checks queries that match the message, and queries that do not.
+  void check(std::string_view message, const std::vector<std::string_view>& found,
+             const std::vector<std::string_view>& missed) {
+    set(message);
+    for (const std::string_view text : found)
+      EXPECT_TRUE(matches(text)) << text << " in " << message;
+    for (const std::string_view text : missed)
+      EXPECT_FALSE(matches(text)) << text << " in " << message;
   }
 
   std::string value_;
@@ -194,7 +208,8 @@ TEST_F(QueryTest, AFieldWinsOverTextThatLooksLikeIt) {
   EXPECT_FALSE(matches("status=500"));
   EXPECT_TRUE(matches("status!=500"));
   EXPECT_TRUE(matches("\"status=500\""));
-  set("upstream: status=500");
+  EXPECT_FALSE(matches("status>=500"));
+  set("upstream: /?status=500");
   EXPECT_TRUE(matches("status=500"));
   EXPECT_FALSE(matches("status!=500"));
   EXPECT_FALSE(matches("-status=500"));
@@ -375,8 +390,112 @@ TEST(Query, JudgesABatchLikeItsRecords) {
 }
 
 TEST(Query, HighlightsWhatWasLookedFor) {
-  EXPECT_EQ(Query::parse("-b host:web ~x*")->highlight(), "(?:(?i)x*)");
-  EXPECT_EQ(Query::parse("-b a:=1")->highlight(), "");
+  const auto marked = [](std::string_view query, std::string_view text) {
+    std::vector<std::string_view> parts;
+    for (const Condition& condition : Query::parse(query)->highlights()) {
+      for (const Span span : condition.find_all(text)) {
+        parts.push_back(text.substr(span.begin, span.end - span.begin));
+      }
+    }
+    return parts;
+  };
+  EXPECT_THAT(marked("-b host:web ~x*", "b web axXb"), ElementsAre("xX"));
+  EXPECT_THAT(marked("-b a:=1", "b 1"), ElementsAre());
+  EXPECT_THAT(marked("time", "timeout Time"), ElementsAre("Time"));
+  EXPECT_THAT(marked("strasse 12 café", "İ Straße，１２号 cafe\u0301!"),
+              ElementsAre("Straße", "１２", "cafe\u0301"));
+}
+
+TEST_F(QueryTest, FindsWordsInScriptsWithoutSpaces) {
+  check("订单88412支付失败", {"88412", "支付", "失败", "单88412支", "884*", "支付\u3000订单"},
+        {"8841", "412", "付支", "支付\u3000成功"});
+  check("错误：refused，连接10.0.0.7失败", {"refused", "10.0.0.7", "\"错误:refused\""},
+        {"10.0.0.70"});
+  check("ユーザーaliceがログイン", {"alice", "ログイン", "ﾛｸﾞｲﾝ", "ユーザー"}, {"ali", "ロク"});
+  check("사용자bob님이 로그인", {"bob", "사용자", "로그", "\u1105\u1169"}, {"bo", "로그이"});
+  check("ข้อผิดพลาดid7ไม่พบ", {"ผิดพลาด", "id7", "ไม่"}, {"id", "ไม"});
+  check("订单id=7失败 /?user=张三", {"id=7", "user=张三", "user:张"}, {"id=70", "user=张"});
+  set("x", {{.name = "note", .value = "订单88412支付失败"}});
+  EXPECT_TRUE(matches("note:88412 note:支付 88412"));
+}
+
+TEST_F(QueryTest, CaseIsFoldedInEveryScriptUnlessThereIsACapital) {
+  check("ОШИБКА Подключения", {"ошибка", "Подключения", "подкл*", "~шибк", "~ош.бка"},
+        {"Ошибка", "шибка", "~Ошибка", "~Ош.бка"});
+  check("ΟΔΟΣ οδός", {"οδος", "οδοσ", "οδόσ"}, {"Οδος", "οδο"});
+  check("Straße GRÖSSE", {"strasse", "straße", "größe", "Straße", "~röß"}, {"Strasse", "stras"});
+  check("İSTANBUL ISI", {"istanbul", "ısı", "İSTANBUL", "~stanbul", "~ıstan"}, {"ISTANBUL"});
+  check("ＥＲＲＯＲ　５０３ ﬁle", {"error", "ERROR", "503", "\"error 503\"", "ｆｉｌｅ"},
+        {"Error", "50"});
+}
+
+TEST_F(QueryTest, MarksBelongToTheirLetterAndPunctuationSeparates) {
+  check("cafe\u0301 vie\u0302\u0323t", {"café", "cafe\u0301", "vi\u1EC7t"}, {"cafe", "vie", "t"});
+  check("किताब", {"किताब"}, {"क", "ताब"});
+  check("«a»“b”—c…d،e।f×g№5 h™ ⚠\uFE0Fi 🔥j", {"a b c d e f g 5 h i j"}, {"no5", "htm"});
+  check("no\u00A0route\u200Bto \u2068bob\u2069 Ver\u00ADbindung",
+        {"\"no route\"", "\"to bob verbindung\""}, {"bindung", "routeto"});
+  EXPECT_THAT(refusal("\u00AD"), HasSubstr("matches every text"));
+}
+
+TEST_F(QueryTest, InvalidBytesSeparateWordsAndMatchWildcards) {
+  check("id\xFFweb1 gr\xFC\xDF done\xE2\x82",
+        {"id", "web1", "done", "id*1", "gr\xFC\xDF", "msg=id*", "~id.*done", "~^id.web1"},
+        {"idweb1", "id*done"});
+  check("xé", {}, {"x\xC3", "\xA9"});
+}
+
+TEST_F(QueryTest, WildcardsStayWithinOneTokenAndEndAtBoundaries) {
+  check("a-bx a-b-c abab", {"a*b", "a*b*c", "*b", "ab*ab", "a**c", "a-*"},
+        {"c*a", "x*", "aba*bab", "*ba", "a*x*c"});
+  check("x3t7 22t07", {"22", "07"}, {"7", "x3", "t07"});
+}
+
+TEST_F(QueryTest, LogfmtPairsAreFieldsLikeMembersOfJson) {
+  const std::vector<std::string_view> found = {"status=503",    "\"status\"=503",
+                                               "status>=500",   "status:500..599",
+                                               "status!=200",   "ms<0.75",
+                                               "path=\"/a b\"", "path=/a*",
+                                               "path:b",        "path:~^/a",
+                                               "user.id:*",     "empty=\"\"",
+                                               "-other:*",      "\"msg\"=\"é \\\"x\\\" a=1\""};
+  const std::vector<std::string_view> missed = {"status>503", "status=50", "path=/a",
+                                                "a:*",        "-status:*", "status!=503"};
+  check(R"({"msg":"é \"x\" a=1","status":503,"ms":0.5,"path":"/a b","user.id":7,"empty":""})",
+        found, missed);
+  check(R"(msg="\u00e9 \"x\" a=1" status=503 ms=0.5 path="/a b" user.id=7 empty=)", found, missed);
+  check(
+      "INFO \"GET a=1\" \x1b[36mstatus\x1b[0m=503\tms=0.5 /?other=1 path=\"/a b\" user.id=7 empty= "
+      "msg=\"é \\\"x\\\" a=1",
+      found, missed);
+  check("failed (for user='bob', id=7) n=2. path=/a?b v=\"1,2\"",
+        {"user=bob", "id=7", "n=2", "id:7"}, {"\"id\"=7", "path=/a", "path=/", "v=1"});
+}
+
+TEST(Query, TheFirstValueOfANameIsCounted) {
+  const std::string_view text = R"(a=1 a=2 b=3 c="\ud83d\udd25\q\ud83d" d==4)";
+  const std::array<FieldView, 1> fields = {{{.name = "b", .value = "own"}}};
+  const ReadRecord record{.value = std::as_bytes(std::span(text)), .fields = fields};
+  EXPECT_EQ(value_of("a", record), "1");
+  EXPECT_EQ(value_of("b", record), "own");
+  EXPECT_EQ(value_of("c", record), R"(🔥\q\ud83d)");
+  EXPECT_EQ(value_of("d", record), std::nullopt);
+}
+
+TEST_F(QueryTest, JsonKeepsAllDigitsOfLongNumbers) {
+  check(R"({"id":123456789012345678901234567891,"x":0.10000000000000000001,"s":"a\"1"})",
+        {"id>123456789012345678901234567890", "\"id\"=123456789012345678901234567891", "x>0.1",
+         "s:a"},
+        {"id>123456789012345678901234567891", "x<=0.1"});
+}
+
+TEST_F(QueryTest, JsonBeyondTheDepthLimitIsTextAndHidesNoOtherMember) {
+  for (const std::size_t arrays : {kJsonDepthMax - 2, kJsonDepthMax - 1, 100 * kJsonDepthMax}) {
+    set(fmt::format(R"({{"deep":{}{{"id":7}}{},"status":503}})", std::string(arrays, '['),
+                    std::string(arrays, ']')));
+    EXPECT_TRUE(matches("status>=500 deep:id")) << arrays;
+    EXPECT_EQ(matches("deep.id>6"), arrays + 2 <= kJsonDepthMax) << arrays;
+  }
 }
 
 TEST_F(QueryTest, QuotedTextStandsForItself) {

@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ostream>
 #include <set>
 #include <span>
 #include <string>
@@ -32,7 +33,9 @@
 #include "server/search/judges.h"
 #include "server/search/sieve.h"
 #include "storage/finder/finder.h"
+#include "storage/finder/finder_version.h"
 #include "storage/finder/finder_writer.h"
+#include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
@@ -64,17 +67,72 @@ struct Made {
 
 // ---------------------------------------------------------------- odd records and queries
 
-constexpr auto kPieces =
-    std::to_array<std::string_view>({"error",   "ERROR",    "—",     "\xE2\x84\xAAid",
-                                     "kid",     "\xC5\xBF", "s",     "\x1b[31m",
-                                     "\x1b[0m", "22T07",    "22t07", "T",
-                                     "7",       "07",       "22",    "=",
-                                     ": ",      " ",        " ",     "\"",
-                                     "-",       ".",        "_",     "id",
-                                     "id=",     "web1",     "ü",     "Ü",
-                                     "\xff",    "*",        "1.5",   "1.50",
-                                     "1000",    "\\n",      "nid",   "a",
-                                     "A",       "500",      "host=", "5E0"});
+constexpr auto kPieces = std::to_array<std::string_view>({"error",
+                                                          "ERROR",
+                                                          "—",
+                                                          "\xE2\x84\xAAid",
+                                                          "kid",
+                                                          "\xC5\xBF",
+                                                          "s",
+                                                          "\x1b[31m",
+                                                          "\x1b[0m",
+                                                          "22T07",
+                                                          "22t07",
+                                                          "T",
+                                                          "7",
+                                                          "07",
+                                                          "22",
+                                                          "=",
+                                                          ": ",
+                                                          " ",
+                                                          " ",
+                                                          "\"",
+                                                          "-",
+                                                          ".",
+                                                          "_",
+                                                          "id",
+                                                          "id=",
+                                                          "web1",
+                                                          "ü",
+                                                          "Ü",
+                                                          "\xff",
+                                                          "*",
+                                                          "1.5",
+                                                          "1.50",
+                                                          "1000",
+                                                          "\\n",
+                                                          "nid",
+                                                          "a",
+                                                          "A",
+                                                          "500",
+                                                          "host=",
+                                                          "5E0",
+                                                          "订",
+                                                          "单",
+                                                          "\uF90A",
+                                                          "金",
+                                                          "７",
+                                                          "ｉｄ",
+                                                          "ß",
+                                                          "ss",
+                                                          "İ",
+                                                          "ı",
+                                                          "\u0307",
+                                                          "\u0301",
+                                                          "\u0345",
+                                                          "e",
+                                                          "é",
+                                                          "\u00AD",
+                                                          "Σ",
+                                                          "ς",
+                                                          "\xC3",
+                                                          "\xA9",
+                                                          "\u00A0",
+                                                          ",",
+                                                          "'",
+                                                          " id=7",
+                                                          " a=\"\\u0041\"",
+                                                          " host=web1,"});
 constexpr auto kJson = std::to_array<std::string_view>(
     {R"({"id":7,"host":"web1"})", R"({"a":{"id":1.50,"":"kid"}})", R"({"id":"x\nid"})",
      R"({"id":"\u0041"})", R"({"id":1e3})", R"({"a":[{"id":7},{"id":500}]})", R"(["error",7])",
@@ -138,7 +196,9 @@ class Odd {
   std::string value() { return random_.chance(1, 2) ? std::string(pick(kPieces)) : text(); }
   std::string wanted() {
     const std::string piece(pick(kPieces));
-    switch (random_.below(6)) {
+    switch (random_.below(7)) {
+      case 3:
+        return "*" + piece + std::string(pick(kPieces));
       case 0:
         return piece + "*";
       case 1:
@@ -160,7 +220,8 @@ class Odd {
       case 2:
         return name + (random_.chance(1, 2) ? ":*" : ":>=7");
       case 3:
-        return (random_.chance(1, 2) ? "" : name + ":") + "~" + query::quoted(pick(kPieces));
+        return (random_.chance(1, 2) ? "" : name + ":") + "~" +
+               query::quoted(std::string(pick(kPieces)) + (random_.chance(1, 3) ? "." : ""));
       case 4:
       case 5:
         return name + "=" + wanted();
@@ -278,6 +339,16 @@ TEST(Finder, AllAbsentNamesShareOneColumn) {
   ASSERT_EQ(finder.batches().size(), 1U);
   ASSERT_NE(finder.column("a"), nullptr);
   EXPECT_EQ(finder.column("a"), finder.column("b"));
+}
+
+TEST(Finder, OneOfAnotherUnicodeVersionIsNotUsed) {
+  storage::FinderWriter writer;
+  writer.add(batch_of({{.text = "x"}}, Offset()), describe_batch);
+  std::vector<std::byte> bytes = *writer.encode({});
+  EXPECT_EQ(load_le<std::uint32_t>(bytes, 4), storage::finder_version());
+  EXPECT_NE(storage::finder_version() >> 16U, 0U);
+  bytes.at(7) ^= std::byte{1};
+  EXPECT_FALSE(storage::Finder(Payload(std::move(bytes)), {}, shard_key(0)).summary());
 }
 
 // ---------------------------------------------------------------- through the log
@@ -569,6 +640,226 @@ TEST_F(SearchedLog, BatchesThatTheBuilderHasNoMemoryForAreRead) {
   const std::size_t unseen = expect_truth("word9");
   EXPECT_GT(unseen, 2U);
   EXPECT_LT(unseen, 20U);
+}
+
+// ---------------------------------------------------------------- at the limits of a finder
+
+using storage::FinderWriter;
+
+// Data with `size` of something that a finder limits. The field "v" is the one at the limit.
+struct IndexLimit {
+  // For GoogleTest, which would print addresses into the names of the tests.
+  friend std::ostream& operator<<(std::ostream& out, const IndexLimit& value) {
+    return out << value.name;
+  }
+
+  const char* name = "";
+  std::size_t limit = 0;
+  std::function<std::vector<Made>(std::size_t size)> records;
+};
+
+std::vector<Made> with_values(std::size_t count,
+                              const std::function<std::string(std::size_t)>& value) {
+  std::vector<Made> records;
+  records.reserve(count);
+  for (std::size_t i = 0; i < count; ++i) {
+    records.push_back({.text = "x", .fields = {{.name = "v", .value = value(i)}}});
+  }
+  return records;
+}
+std::string number_text(std::size_t i) { return std::to_string(i); }
+
+// Enough ordinary records for columns, and then `last`.
+std::vector<Made> ending_with(Made last) {
+  auto records = with_values(FinderWriter::kRecordsMin, number_text);
+  records.push_back(std::move(last));
+  return records;
+}
+
+std::string words_text(std::size_t count) {
+  std::string text = "w0";
+  for (std::size_t i = 1; i < count; ++i) text += fmt::format(" w{}", i);
+  return text;
+}
+
+std::vector<IndexLimit> column_limits() {
+  const auto named = [](const std::string& name) {
+    return ending_with({.text = "x", .fields = {{.name = name, .value = "7"}}});
+  };
+  return {
+      {.name = "Values",
+       .limit = FinderWriter::kValuesMax,
+       .records =
+           [](std::size_t size) {
+             return with_values(size, [](std::size_t i) {
+               return i % 2 == 0 ? fmt::format("k{}", i) : number_text(i);
+             });
+           }},
+      {.name = "Numbers",
+       .limit = FinderWriter::kNumbersMax,
+       .records = [](std::size_t size) { return with_values(size, number_text); }},
+      {.name = "CodesOfOneByte",
+       .limit = 256 - storage::FinderColumn::kFirst,
+       .records = [](std::size_t size) { return with_values(size, number_text); }},
+      {.name = "Records",
+       .limit = FinderWriter::kRecordsMin,
+       .records = [](std::size_t size) { return with_values(size, number_text); }},
+      {.name = "ValueBytes",
+       .limit = FinderWriter::kValueBytesMax,
+       .records =
+           [](std::size_t size) {
+             return ending_with({.text = "v=" + std::string(size - 1, '0') + "7"});
+           }},
+      {.name = "NameBytes",
+       .limit = FinderWriter::kValueBytesMax,
+       .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
+      {.name = "ListedNameBytes",
+       .limit = 255,
+       .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
+      // The level and the names take two columns, and v is the last one.
+      {.name = "Columns",
+       .limit = FinderWriter::kColumnsMax,
+       .records =
+           [](std::size_t size) {
+             auto records = with_values(FinderWriter::kRecordsMin, number_text);
+             records.front().fields.clear();
+             for (std::size_t i = 3; i < size; ++i)
+               records.front().text += fmt::format(" c{}=1", i);
+             return records;
+           }},
+  };
+}
+
+std::vector<IndexLimit> word_limits() {
+  const auto with_words = [](std::size_t size) { return ending_with({.text = words_text(size)}); };
+  return {
+      {.name = "BlockWords",
+       .limit = FinderWriter::kBlockWords,
+       .records =
+           [](std::size_t size) {
+             // "x" and the values are words, too. Another batch follows.
+             auto records = with_values(200, [](std::size_t i) { return number_text(i % 9); });
+             records.front().text = words_text(size - 10);
+             records.back().text = "later";
+             return records;
+           }},
+      {.name = "WordTable",
+       .limit = 2 * FinderWriter::kBlockWords - FinderWriter::kRecordsMin - 1,
+       .records = with_words},
+      {.name = "WordsOfAPhrase", .limit = 12, .records = with_words},
+      {.name = "BlockBytes",
+       .limit = FinderWriter::kBlockBytesMax,
+       .records =
+           [](std::size_t size) {
+             auto records = with_values(200, number_text);
+             records[0].text = records[1].text = std::string(size / 2, ' ');
+             records.back().text = "later";
+             return records;
+           }},
+  };
+}
+
+class SearchAtALimit : public SearchedLog,
+                       public ::testing::WithParamInterface<std::tuple<IndexLimit, int>> {
+ protected:
+  void append_all(std::vector<Made> records) {
+    constexpr std::size_t kBatchRecords = 100;
+    for (std::size_t i = 0; i < records.size(); ++i) {
+      records[i].level = i % 3 == 0 ? Level::kError : Level::kInfo;
+      records[i].time = kStart + static_cast<TimeMs>(i);
+    }
+    for (std::span<const Made> rest = records; !rest.empty();) {
+      const auto some = rest.first(std::min(kBatchRecords, rest.size()));
+      append(batch_of({some.begin(), some.end()}, end));
+      rest = rest.subspan(some.size());
+    }
+  }
+
+  // Each kind of filter and each kind of count, about the last record and about others.
+  [[nodiscard]] static std::vector<Question> questions_about(const Made& last) {
+    const std::string name = last.fields.empty() ? "v" : last.fields.front().name;
+    const std::string value = last.fields.empty() ? "7" : last.fields.front().value;
+    const std::string last_word = last.text.substr(last.text.rfind(' ') + 1);
+    std::vector<Question> questions;
+    for (const std::string& filter : std::vector<std::string>{
+             value, query::quoted(last_word), query::quoted(last.text.substr(0, 200)),
+             query::quoted(words_text(12) + " absent"), value + "*", "~7$", name + "=" + value,
+             query::quoted(name) + "=" + value, name + ":" + value, name + ":*", name + "=*7",
+             name + ":~7$", name + ">=7", name + ":7..7", "absent:*", "level:error v<50"}) {
+      for (const std::string& text : {filter, "NOT (" + filter + ")"}) {
+        questions.push_back({.query = *query::Query::parse(text)});
+      }
+    }
+    for (const CountBy& by :
+         std::vector<CountBy>{{.field = name},
+                              {.field = "absent"},
+                              {.level = true, .field = "v", .second_field = name},
+                              {.interval = 7'000, .field = "", .of = name}}) {
+      for (const char* const text : {"", "level:error _time:>=@1700000000.005"}) {
+        questions.push_back({.query = *query::Query::parse(text), .wish = {.by = by}});
+      }
+    }
+    return questions;
+  }
+};
+
+TEST_P(SearchAtALimit, AnswersAreTheSameWithAndWithoutFinders) {
+  world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{2} << 20;
+  world.options.before_packing = nullptr;
+  ASSERT_TRUE(world.open());
+  seal();
+  const auto& [limit, beyond] = GetParam();
+  const auto records =
+      limit.records(static_cast<std::size_t>(static_cast<int>(limit.limit) + beyond));
+  append_all(records);
+  seal();
+  std::vector<std::pair<Question, Answer>> all;
+  for (const Question& question : questions_about(records.back())) {
+    all.emplace_back(question, truth(question));
+  }
+  const auto ask_all = [&](std::string_view how) {
+    looked = 0;
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      EXPECT_TRUE(ask(all[i].first) == all[i].second) << how << ", question " << i;
+    }
+    return looked;
+  };
+  const std::size_t without = ask_all("without finders");
+  run_idle_jobs();
+  EXPECT_LT(ask_all("with finders"), without);
+}
+
+std::string limit_name(const ::testing::TestParamInfo<SearchAtALimit::ParamType>& info) {
+  const auto& [limit, beyond] = info.param;
+  constexpr std::array kSides = {"Below", "At", "Beyond"};
+  return std::string(kSides.at(static_cast<std::size_t>(beyond) + 1)) + limit.name;
+}
+INSTANTIATE_TEST_SUITE_P(Columns, SearchAtALimit,
+                         ::testing::Combine(::testing::ValuesIn(column_limits()),
+                                            ::testing::Values(-1, 0, 1)),
+                         limit_name);
+INSTANTIATE_TEST_SUITE_P(Words, SearchAtALimit,
+                         ::testing::Combine(::testing::ValuesIn(word_limits()),
+                                            ::testing::Values(-1, 0, 1)),
+                         limit_name);
+
+TEST_F(SearchedLog, AnswersAreTheSameWhereverTheBuilderRunsOutOfMemory) {
+  Odd odd(3);
+  append_odd(odd, 12);
+  seal();
+  world.options.before_packing = nullptr;
+  std::vector<std::pair<Question, Answer>> all;
+  for (int i = 0; i < (kSanitized ? 10 : 40); ++i) {
+    Question question = odd_question(odd);
+    all.emplace_back(question, truth(question));
+  }
+  for (std::size_t bytes = 100; bytes < 6000 && !HasFailure(); bytes += 197) {
+    world.options.finder_memory_bytes = bytes;
+    ASSERT_TRUE(world.open());
+    run_idle_jobs();
+    for (const auto& [question, answer] : all) EXPECT_TRUE(ask(question) == answer) << bytes;
+    disk.erase(storage::finder_file_name(SegmentId(1)));
+  }
 }
 
 TEST_F(SearchedLog, ABatchThatCannotBeDecodedIsReturned) {

@@ -63,7 +63,7 @@ const std::vector<Floor>& floors() {
        // output.h for the hard state, which storage keeps.
        .project =
            kVocabulary + Names{"raft/entry.h", "raft/hard_state.h", "raft/output.h", "storage/"},
-       .third_parties = kCompression + Names{"fmt/", "leveldb/"}},
+       .third_parties = kCompression + Names{"fmt/", "leveldb/", "utf8proc.h"}},
       // Compiled by programs that use spdlog, not by the library.
       {.name = "spdlog sink",
        .files = {"net/logger/spdlog_sink.h"},
@@ -78,7 +78,8 @@ const std::vector<Floor>& floors() {
        .project = kVocabulary + kFormats +
                   Names{"raft/entry.h", "raft/membership.h", "raft/messages.h",
                         "storage/log/log_mark.h", "net/"},
-       .third_parties = {"fmt/", "boost/", "google/", "openssl/", "re2/", "xxhash.h"}},
+       .third_parties = {"fmt/", "boost/", "google/", "openssl/", "re2/", "xxhash.h", "utf8proc.h",
+                         "cctz/"}},
       {.name = "server core",
        .files = kServerCore,
        // The router is the table that meta hands to the services.
@@ -127,9 +128,10 @@ Include parse_include(std::string_view line) {
 // Standard C++ headers have no dot; those of C and POSIX are left to check_edges.
 bool is_third_party(std::string_view target) {
   static const Names kKnown =
-      kCompression + Names{"fmt/",   "boost/",  "google/",    "leveldb/", "spdlog/",
-                           "CLI/",   "toml++/", "openssl/",   "re2/",     "prometheus/",
-                           "gtest/", "gmock/",  "benchmark/", "systemd/", "curl/"};
+      kCompression + Names{"fmt/",   "boost/",    "google/",    "leveldb/", "spdlog/",
+                           "CLI/",   "toml++/",   "openssl/",   "re2/",     "prometheus/",
+                           "gtest/", "gmock/",    "benchmark/", "systemd/", "curl/",
+                           "cctz/",  "utf8proc.h"};
   return matches(target, kKnown);
 }
 

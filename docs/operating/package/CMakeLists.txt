@@ -47,7 +47,7 @@ set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "durable, replicated log for applications"
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "Applications append records with levels and fields. Lignum keeps them in
 strict order, acknowledges them once they are on disk, and lets people read,
 follow and filter them. Contains the server logd and the command line logctl.")
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, init-system-helpers (>= 1.54)")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, tzdata, init-system-helpers (>= 1.54)")
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
