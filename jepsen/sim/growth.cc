@@ -258,6 +258,10 @@ void Growth::change(SimNode& node, Random& random) {
   if (asked == nullptr) return;
   if (way == 2 && loses_disks) return;
   if (way == 2 || way == 0) return add_group(*asked);
+  // Draining one of two nodes shrinks the cluster to a single copy, which no fault here may hit.
+  const auto members = asked->host()->router().table();
+  if (way == 3 && std::ranges::count(members->nodes(), false, &net::NodeRoute::draining) <= 2)
+    return;
   const server::DrainNodeRequest request{
       .node = node.self().node,
       .draining = way == 3,

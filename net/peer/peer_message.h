@@ -31,15 +31,29 @@ struct KeyUse {
 // Its node asks once the catalogue wants the replica elsewhere. Only a leader replies, and only if
 // the committed members are without the one that asks. Then the files of the replica can be
 // deleted. net/peer/raft_codec.h encodes the messages.
+//
+// A reply may arrive after the group has added the replica again. It therefore repeats the nonce of
+// its request, and the replica discards that nonce whenever a leader contacts it.
 
 struct LeaveRequest {
   ReplicaId from;
   ReplicaId to;
+  std::uint64_t nonce = 0;
 };
 
 struct LeaveReply {
   ReplicaId from;
   ReplicaId to;
+  std::uint64_t nonce = 0;
+};
+
+// The leader of `group` tells the leader of group 0 that it cannot promote the learner on `node`,
+// which does not reply. Sent once a second while that lasts.
+struct StalledLearner {
+  ReplicaId from;
+  ReplicaId to;
+  GroupId group{};
+  NodeId node{};
 };
 
 // The address that a node had at one of its starts. The one of its latest start is right.
@@ -156,7 +170,7 @@ struct PeerMessage {
   std::optional<std::int64_t> wall_ahead_us{};
   std::variant<raft::Message, SnapshotOffer, SnapshotPull, SnapshotLog, SnapshotImage,
                RepairRequest, RepairReply, RepairImageRequest, RepairImage, LeaveRequest,
-               LeaveReply, SizeReport, SizeCuts, KeyUse, NodeNews>
+               LeaveReply, SizeReport, SizeCuts, KeyUse, StalledLearner, NodeNews>
       body;
 
   [[nodiscard]] ReplicaId from() const {

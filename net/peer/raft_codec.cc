@@ -247,6 +247,7 @@ Result<RaftBody> decode_body(const peer::PeerHeader& header, const Payload& payl
     case Body::kSizeReport:
     case Body::kSizeCuts:
     case Body::kKeyUse:
+    case Body::kStalledLearner:
     case Body::kNodeNews:
     case Body::kAppendEntries:
     case Body::BODY_NOT_SET:

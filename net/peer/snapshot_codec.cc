@@ -95,8 +95,12 @@ class Encoder {
     out.set_from(body.from_byte);
     if (!body.bytes.empty()) payload_.push_back(body.bytes);
   }
-  void operator()(const LeaveRequest& /*body*/) { out_.mutable_leave_request(); }
-  void operator()(const LeaveReply& /*body*/) { out_.mutable_leave_reply(); }
+  void operator()(const LeaveRequest& body) { out_.mutable_leave_request()->set_nonce(body.nonce); }
+  void operator()(const LeaveReply& body) { out_.mutable_leave_reply()->set_nonce(body.nonce); }
+  void operator()(const StalledLearner& body) {
+    out_.mutable_stalled_learner()->set_group(body.group.value());
+    out_.mutable_stalled_learner()->set_node(body.node.value());
+  }
   void operator()(const SizeReport& body) {
     CHECK(body.shards.size() <= kSizedShardsMax);
     for (const SizeReport::Shard& shard : body.shards) {
@@ -332,9 +336,14 @@ Result<bool> decode_news(const peer::PeerHeader& header, PeerMessage& message) {
   const ReplicaId from = replica_of(header.from());
   const ReplicaId to = replica_of(header.to());
   if (header.has_leave_request()) {
-    message.body = LeaveRequest{.from = from, .to = to};
+    message.body = LeaveRequest{.from = from, .to = to, .nonce = header.leave_request().nonce()};
   } else if (header.has_leave_reply()) {
-    message.body = LeaveReply{.from = from, .to = to};
+    message.body = LeaveReply{.from = from, .to = to, .nonce = header.leave_reply().nonce()};
+  } else if (header.has_stalled_learner()) {
+    message.body = StalledLearner{.from = from,
+                                  .to = to,
+                                  .group = GroupId(header.stalled_learner().group()),
+                                  .node = NodeId(header.stalled_learner().node())};
   } else if (header.has_size_report()) {
     TRY_ASSIGN(out, size_report_of(header.size_report(), from, to));
     message.body = std::move(out);
@@ -359,7 +368,7 @@ bool holds_snapshot(const peer::PeerHeader& header) {
          header.has_snapshot_image() || header.has_repair_request() || header.has_repair_reply() ||
          header.has_repair_image_request() || header.has_repair_image() ||
          header.has_leave_request() || header.has_leave_reply() || header.has_size_report() ||
-         header.has_size_cuts() || header.has_key_use();
+         header.has_size_cuts() || header.has_key_use() || header.has_stalled_learner();
 }
 
 void encode_snapshot(const PeerMessage& message, peer::PeerHeader& header,

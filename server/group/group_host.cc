@@ -109,7 +109,7 @@ Result<BootReport> GroupHost::open() {
   shared_.router.set_seats(std::move(table));
   keeper_ = std::make_unique<SeatKeeper>(shared_, *local_);
   shared_.catalogue_changed = [this] { keeper_->look(); };
-  shared_.removed = [this](GroupId group) { keeper_->on_removed(group); };
+  shared_.removed = [this] { keeper_->on_removed(); };
   return report;
 }
 

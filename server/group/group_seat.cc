@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -15,11 +16,14 @@
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "net/peer/snapshot_messages.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/mutant.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
+#include "raft/messages.h"
 #include "raft/options.h"
 #include "server/base/ports.h"
 #include "server/group/data_directory.h"
@@ -38,6 +42,18 @@
 #include "storage/node/replica_list.h"
 
 namespace lignum::server {
+
+namespace {
+
+// True for the messages by which a leader replicates its log to a member.
+bool is_replication(const net::PeerMessage& message) {
+  const auto* const of_core = std::get_if<raft::Message>(&message.body);
+  if (of_core == nullptr) return std::holds_alternative<net::SnapshotOffer>(message.body);
+  return std::holds_alternative<raft::AppendEntries>(of_core->body) ||
+         std::holds_alternative<raft::Heartbeat>(of_core->body);
+}
+
+}  // namespace
 
 GroupSeat::GroupSeat(storage::LocalReplica replica, SharedParts& shared)
     : id_(replica.group),
@@ -155,7 +171,12 @@ DataGroupHooks GroupSeat::hooks() {
           .damaged = [this] { on_damaged(); },
           .catalogue = {.wanted = [&router,
                                    id = id_] { return wanted_members(router.table().get(), id); },
-                        .when_current = [this](Task task) { when_current(std::move(task)); }},
+                        .when_current = [this](Task task) { when_current(std::move(task)); },
+                        .stalled =
+                            [&router, id = id_](NodeId node) {
+                              router.on_meta(
+                                  [id, node](MetaGroup& meta) { meta.note_stalled(id, node); });
+                            }},
           .understood =
               [&router](std::uint32_t version) {
                 const auto table = router.table();
@@ -211,11 +232,20 @@ void GroupSeat::receive(net::PeerMessage message) {
   ports_->post([this, message = std::move(message)]() mutable {
     // A replica that asks to leave knows the other nodes, not their replicas.
     const bool leaves = std::holds_alternative<net::LeaveRequest>(message.body);
-    if (!leaves && message.to() != self()) return;
-    if (std::holds_alternative<net::LeaveReply>(message.body)) return shared_.removed(id_);
+    if (removed_ || (!leaves && message.to() != self())) return;
+    if (const auto* const reply = std::get_if<net::LeaveReply>(&message.body)) {
+      return on_leave_reply(*reply);
+    }
+    if (is_replication(message)) leave_nonce_.reset();
     if (repairer_) return repairer_->receive(std::move(message));
     if (group() != nullptr) group()->receive(std::move(message));
   });
+}
+
+void GroupSeat::on_leave_reply(const net::LeaveReply& reply) {
+  if (reply.nonce != leave_nonce_ && !mutant(Mutant::kLeaveNotConfirmed)) return;
+  removed_ = true;
+  shared_.removed();
 }
 
 void GroupSeat::unreachable(NodeId node) {
@@ -234,10 +264,17 @@ void GroupSeat::ask_to_leave(std::span<const net::NodeRoute> nodes) {
     if (node.replica.node != self().node && !node.address.empty()) others.push_back(node.replica);
   }
   ports_->post([this, others = std::move(others)] {
+    if (!leave_nonce_) {
+      // Differs from every earlier one, also across restarts.
+      const Now now = ports_->now();
+      leave_nonce_ = static_cast<std::uint64_t>(now.wall_us) ^
+                     std::rotl(static_cast<std::uint64_t>(now.monotonic_us), 32);
+    }
     for (const ReplicaId& other : others) {
-      ports_->send({.group = id_,
-                    .incarnation = files_.incarnation(),
-                    .body = net::LeaveRequest{.from = self(), .to = other}});
+      ports_->send(
+          {.group = id_,
+           .incarnation = files_.incarnation(),
+           .body = net::LeaveRequest{.from = self(), .to = other, .nonce = *leave_nonce_}});
     }
   });
 }

@@ -63,8 +63,9 @@ class GroupSeat {
   void receive(net::PeerMessage message);
   void unreachable(NodeId node);
   void gone(NodeId node);
-  // Asks all other nodes whether the group has removed this replica. If so, SharedParts::removed is
-  // called. The leader knows the answer, but may be on a node that should not have the group.
+  // Asks all other nodes whether the group has removed this replica. If so, removed() becomes true
+  // and SharedParts::removed is called. The leader knows the answer, but may be on a node that
+  // should not have the group.
   void ask_to_leave(std::span<const net::NodeRoute> nodes);
   // Closes the files, after stop(). `done` is called on the lane.
   void release(Task done);
@@ -76,6 +77,9 @@ class GroupSeat {
   // The id by which other members know this replica.
   [[nodiscard]] ReplicaId self() const { return files_.self(); }
   [[nodiscard]] Ports& ports() const { return *ports_; }
+  // The group has removed this replica. It ignores all messages from then on, so it cannot become
+  // a voter again before its files are deleted.
+  [[nodiscard]] bool removed() const { return removed_; }
   // Why the group could not be opened at the start. Empty if it was opened.
   [[nodiscard]] const std::string& damage() const { return damage_; }
   // Null until the group was opened. The group lives as long as the seat, but another one may
@@ -106,6 +110,8 @@ class GroupSeat {
   // Runs `task` on the lane when the catalogue on this node contains everything committed before
   // the call. Never runs it if that cannot be confirmed.
   void when_current(Task task) const;
+
+  void on_leave_reply(const net::LeaveReply& reply);
 
   // The group has other members, and logs can be repaired.
   [[nodiscard]] bool may_repair() const;
@@ -138,6 +144,10 @@ class GroupSeat {
   std::atomic<Group*> group_ = nullptr;
   // The callback of start(), if there was no group yet.
   Task settled_;
+
+  // Of the LeaveRequests that were sent since a leader last contacted this replica.
+  std::optional<std::uint64_t> leave_nonce_;
+  std::atomic<bool> removed_ = false;
 
   // The group's members, as far as this node knows.
   std::vector<ReplicaId> members_;

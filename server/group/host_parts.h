@@ -115,7 +115,7 @@ struct SharedParts {
   // Called on the meta group's lane after it has published its catalogue.
   std::function<void()> catalogue_changed = [] {};
   // Called on the lane of a group that has removed the replica on this node.
-  std::function<void(GroupId)> removed = [](GroupId /*group*/) {};
+  std::function<void()> removed = [] {};
 };
 
 }  // namespace lignum::server

@@ -35,6 +35,11 @@ bool ready(std::span<const raft::PeerStatus> peers, const ReplicaId& replica, In
          peer->match + lag_max >= last;
 }
 
+// False while too few nodes are available. The group then keeps the voters that it has.
+bool changes_voters(const WantedMembers& wanted) {
+  return wanted.single_voter || wanted.voters.size() >= kVotersMin;
+}
+
 }  // namespace
 
 WantedMembers keep_members(WantedMembers wanted, const raft::Membership& now,
@@ -65,7 +70,13 @@ std::vector<raft::MemberChange> next_member_changes(const raft::Membership& now,
       changes.push_back({.replica = replica, .role = raft::MemberRole::kLearner});
     }
   }
-  if (!changes.empty() || wanted.voters.size() < kVotersMin) return changes;
+  if (!changes.empty() || !changes_voters(wanted)) return changes;
+  if (wanted.single_voter) {
+    // The leader itself is not among its peers.
+    const ReplicaId& last_one = wanted.voters.front();
+    const bool leads = std::ranges::count(peers, last_one, &raft::PeerStatus::replica) == 0;
+    if (!leads && !ready(peers, last_one, last, lag_max)) return {};
+  }
   for (const ReplicaId& replica : wanted.voters) {
     if (now.is_voter(replica)) continue;
     if (ready(peers, replica, last, lag_max)) {
@@ -96,6 +107,10 @@ WantedMembers wanted_members(const net::RoutingTable* table, GroupId group) {
     });
     if (known) wanted.voters.push_back(replica);
   }
+  wanted.single_voter = route->second.replicas.size() == 1 && wanted.voters.size() == 1 &&
+                        std::ranges::all_of(table->nodes(), [&](const net::NodeRoute& node) {
+                          return node.draining != (node.replica.node == wanted.voters.front().node);
+                        });
   if (group != kMetaGroup) return wanted;
   for (const net::NodeRoute& node : table->nodes()) {
     if (node.address.empty() || holds(wanted.voters, node.replica)) continue;
@@ -110,7 +125,7 @@ bool MemberKeeper::complete() const {
   const auto contained = [&](const ReplicaId& replica) { return members.contains(replica); };
   if (!std::ranges::all_of(wanted.voters, contained)) return false;
   if (!std::ranges::all_of(wanted.learners, contained)) return false;
-  if (wanted.voters.size() < kVotersMin) return true;
+  if (!changes_voters(wanted)) return true;
   return !members.joint() && std::ranges::is_permutation(members.voters, wanted.voters) &&
          members.learners.size() == wanted.learners.size();
 }
@@ -130,6 +145,7 @@ std::optional<std::int64_t> MemberKeeper::on_timer(const Now& now) {
 void MemberKeeper::step() {
   const raft::Core& core = replica_.core();
   if (!replica_.admitting() || core.membership().joint()) return;
+  report_stalled();
   std::vector<raft::MemberChange> changes = next_member_changes(
       core.membership(), catalogue_.wanted(), core.peers(), core.last().index, kLagMax);
   const auto removes_self = [&](const raft::MemberChange& change) {
@@ -142,6 +158,20 @@ void MemberKeeper::step() {
   }
   // What is refused now is tried again at the next tick.
   if (!changes.empty()) static_cast<void>(replica_.change_membership(changes));
+}
+
+void MemberKeeper::report_stalled() const {
+  const raft::Core& core = replica_.core();
+  const std::vector<raft::PeerStatus> peers = core.peers();
+  const WantedMembers wanted = keep_members(catalogue_.wanted(), core.membership(), peers);
+  for (const raft::PeerStatus& peer : peers) {
+    // A replica that moved away and back is not late while its predecessor still votes.
+    const bool votes =
+        std::ranges::count(core.membership().voters, peer.replica.node, &ReplicaId::node) > 0;
+    if (!peer.recently_active && !votes && holds(wanted.voters, peer.replica)) {
+      catalogue_.stalled(peer.replica.node);
+    }
+  }
 }
 
 bool MemberKeeper::hand_over() {

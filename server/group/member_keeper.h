@@ -23,13 +23,15 @@ namespace lignum::server {
 struct WantedMembers {
   std::vector<ReplicaId> voters;
   std::vector<ReplicaId> learners;
+  // All other nodes are drained or removed, so the single entry of `voters` must vote alone.
+  bool single_voter = false;
 };
 
 // Returns the next change on the way from the members `now` to those that the catalogue wants;
 // empty if there is none, or not yet. If fewer than three should vote, a second voter would only be
 // one more that must answer: it stays a learner. Learners become voters once all of them answer and
 // lack no more than `lag_max` entries of `last`: in one change, so that a group of one grows to
-// three at once.
+// three at once. A group shrinks only to `single_voter`, and only while that replica answers.
 [[nodiscard]] std::vector<raft::MemberChange> next_member_changes(
     const raft::Membership& now, const WantedMembers& catalogue,
     std::span<const raft::PeerStatus> peers, Index last, std::uint64_t lag_max);
@@ -65,6 +67,8 @@ class MemberKeeper {
     // Calls back on this lane when `wanted` holds everything that was committed before. Never, if
     // that cannot be confirmed.
     std::function<void(Task)> when_current = [](const Task& /*task*/) {};
+    // Called once per tick for each learner that should become a voter but does not reply.
+    std::function<void(NodeId)> stalled = [](NodeId /*node*/) {};
   };
 
   MemberKeeper(Replica& replica, Catalogue catalogue)
@@ -78,6 +82,7 @@ class MemberKeeper {
 
  private:
   void step();
+  void report_stalled() const;
   // Gives the leadership to a voter that stays in the group. Returns false if no such voter is
   // ready. A leader never removes itself: it could be the only replica with the entry that removes
   // it. Then it would not vote for the others, who lack the entry, and could not be elected itself.

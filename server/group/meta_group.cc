@@ -143,7 +143,8 @@ MetaGroup::MetaGroup(Parts parts, Ports& ports, Router& router)
                                    [task = std::move(task)](const auto& current) mutable {
                                      if (current) task();
                                    });
-                    }}),
+                    },
+                .stalled = [this](NodeId node) { note_stalled(kMetaGroup, node); }}),
       placer_(replica_, state_->map(), parts.replace_after_us),
       sizes_(replica_, parts.sizes, ports),
       identity_(parts.identity),
@@ -283,6 +284,7 @@ void MetaGroup::when_changed(EpochWaiters::Waiter waiter) {
 std::optional<std::int64_t> MetaGroup::on_timer(const Now& now) {
   epoch_waiters_.expire(now.monotonic_us);
   set_missing_token(now);
+  report_standstill(now);
   if (hello_unrecorded_ && replica_.admitting()) note_nodes_again();
   std::optional<std::int64_t> next = sizes_.on_timer(now, [this](StreamId id) {
     const net::StreamRoute* const stream = state_->table()->find(id);

@@ -172,9 +172,12 @@ class MetaGroup final : public Group {
   void add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply);
   // Removes a node that does not answer. Its replicas stay members until others replace them.
   void remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply);
-  // Moves the replicas of a node to other nodes. Replies with the moves. kInvalidArgument if no
-  // other node can take them.
+  // Moves the replicas of a node to other nodes. Replies with the moves. kInvalidArgument unless
+  // three other nodes remain, or exactly one: then the cluster shrinks to that node.
   void drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply);
+  // A group that this node leads waits for a learner on `node` that does not reply. Passes that on
+  // to the leader of group 0, which places the replica elsewhere.
+  void note_stalled(GroupId group, NodeId node);
   // Adds data groups. Replies with the new number of data groups.
   void add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
                   Reply<std::uint32_t> reply);
@@ -229,6 +232,10 @@ class MetaGroup final : public Group {
   void publish();
   // This leader has heard from the node within the last election timeout.
   [[nodiscard]] bool answers(const ReplicaId& node) const;
+  // Why a node that answers cannot be removed, and what to do first.
+  [[nodiscard]] std::string removal_advice(const net::NodeRoute& node) const;
+  // Logs once why this node cannot serve: group 0 has no leader, or the node was removed.
+  void report_standstill(const Now& now);
   // Sends every data group the list of its shards. Calls `done` when all have replied. Groups that
   // another node leads are reconciled there.
   void reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done);
@@ -259,6 +266,10 @@ class MetaGroup final : public Group {
   SizeKeeper sizes_;
   std::int64_t next_place_ = 0;
   bool placing_ = false;
+  // Since when this replica knows no leader (monotonic time), and what was logged.
+  std::optional<std::int64_t> leaderless_since_;
+  bool told_leaderless_ = false;
+  bool told_removed_ = false;
   EpochWaiters epoch_waiters_;
   storage::NodeIdentity identity_;
   std::vector<GroupId> data_groups_;

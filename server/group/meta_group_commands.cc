@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <optional>
@@ -45,6 +46,8 @@ void MetaGroup::receive(net::PeerMessage message) {
     if (ours) sizes_.receive(*cuts);
   } else if (const auto* const use = std::get_if<net::KeyUse>(&message.body)) {
     if (ours) note_key_use(use->user, use->number);
+  } else if (const auto* const stalled = std::get_if<net::StalledLearner>(&message.body)) {
+    if (ours && replica_.admitting()) note_stalled(stalled->group, stalled->node);
   } else {
     Group::receive(std::move(message));
   }
@@ -87,13 +90,69 @@ void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply
           });
 }
 
+std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
+  const std::uint32_t id = node.replica.node.value();
+  if (state_->map().nodes().size() == 1)
+    return fmt::format("node {} is the only node of the cluster", id);
+  const std::vector<ReplicaId>& voters = replica_.core().membership().voters;
+  const auto others = std::ranges::count_if(
+      voters, [&](const ReplicaId& voter) { return voter != node.replica && answers(voter); });
+  if (2 * static_cast<std::size_t>(others) > voters.size()) {
+    return fmt::format("node {} at {} answers; stop it first", id, node.address);
+  }
+  return fmt::format(
+      "node {} at {} answers, and the cluster has no quorum without it; {}, then stop it", id,
+      node.address,
+      placer_.can_spare(node.replica.node) ? fmt::format("run 'logctl node drain {}'", id)
+                                           : "start or replace the nodes that do not answer");
+}
+
+void MetaGroup::report_standstill(const Now& now) {
+  constexpr std::int64_t kLeaderlessUs = 10'000'000;
+  const ClusterMap& map = state_->map();
+  const ReplicaId self = replica_.core().self();
+  // A node that joins finds its id unassigned until it has applied its own entry.
+  const bool removed =
+      self.node < map.next_node() && !map.nodes().empty() &&
+      std::ranges::none_of(
+          map.nodes(),
+          [&self](const net::NodeRoute& node) { return node.replica.node == self.node; });
+  if (removed && !std::exchange(told_removed_, true)) {
+    ports_.report(Severity::kWarn,
+                  "this node was removed from the cluster; stop it, or start it with an empty data "
+                  "directory and --join");
+  }
+  if (replica_.core().leader() || replica_.halted()) {
+    leaderless_since_.reset();
+    if (std::exchange(told_leaderless_, false) && !replica_.halted())
+      ports_.report(Severity::kInfo, "group 0 has a leader again");
+    return;
+  }
+  if (!leaderless_since_) leaderless_since_ = now.monotonic_us;
+  if (now.monotonic_us - *leaderless_since_ < kLeaderlessUs ||
+      std::exchange(told_leaderless_, true))
+    return;
+  ports_.report(Severity::kWarn, fmt::format("{}. 'logctl cluster status' shows which nodes "
+                                             "answer, and whether this one is still a member",
+                                             replica_.refusal().message()));
+}
+
+void MetaGroup::note_stalled(GroupId group, NodeId node) {
+  if (replica_.admitting()) return placer_.note_stalled(group, node);
+  const auto leader = replica_.core().leader();
+  if (!leader || *leader == replica_.core().self()) return;
+  ports_.send({.group = kMetaGroup,
+               .incarnation = replica_.incarnation(),
+               .body = net::StalledLearner{
+                   .from = replica_.core().self(), .to = *leader, .group = group, .node = node}});
+}
+
 void MetaGroup::remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
   for (const net::NodeRoute& each : table->nodes()) {
     if (each.replica.node != node || !answers(each.replica)) continue;
-    return reply(refuse(Errc::kInvalidArgument, fmt::format("node {} at {} answers; stop it first",
-                                                            node.value(), each.address)));
+    return reply(refuse(Errc::kInvalidArgument, removal_advice(each)));
   }
   propose(encode_remove_node(node), deadline_monotonic_us,
           [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
@@ -113,6 +172,12 @@ std::optional<std::int64_t> MetaGroup::place_if_due(const Now& now) {
   std::vector<GroupReplicas> places = placer_.next(now);
   if (places.empty()) return next_place_;
   if (places.size() > kPlacesAtOnceMax) places.resize(kPlacesAtOnceMax);
+  for (const GroupReplicas& place : places) {
+    if (!place.stalled) continue;
+    ports_.report(Severity::kWarn, fmt::format("group {}: node {} does not answer, so the replica "
+                                               "that it was to receive goes to another node",
+                                               place.group.value(), place.stalled->value()));
+  }
   placing_ = true;
   propose(encode_set_replicas(places), now.monotonic_us + kOwnDeadlineUs,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { placing_ = false; });
@@ -129,9 +194,10 @@ void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<Re
   }
   if (request.draining && !placer_.can_spare(request.node)) {
     return reply(refuse(Errc::kInvalidArgument,
-                        fmt::format("node {} cannot be drained: its replicas need three other "
+                        fmt::format("node {0} cannot be drained: its replicas need three other "
                                     "nodes that are not drained. Start another node first, with "
-                                    "'logd --join HOST:PORT'",
+                                    "'logd --join HOST:PORT'; to shrink a cluster of three, stop "
+                                    "the node and run 'logctl node remove {0}'",
                                     request.node.value())));
   }
   std::vector<ReplicaMove> moves;

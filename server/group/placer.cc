@@ -4,6 +4,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -38,9 +40,26 @@ std::vector<GroupReplicas> Placer::places() const {
 }
 
 bool Placer::active() const {
-  return map_.nodes().size() > 1 && std::ranges::none_of(map_.nodes(), [this](const auto& node) {
-           return node.address.empty() && replicas_on(node.replica.node) > 0;
-         });
+  if (map_.nodes().size() == 1) {
+    const net::NodeRoute& only = map_.nodes().front();
+    return !only.address.empty() && std::ranges::any_of(map_.groups(), [&only](const auto& group) {
+      const std::vector<ReplicaId>& replicas = group.second.replicas;
+      return replicas.size() != 1 || replicas.front().node != only.replica.node;
+    });
+  }
+  return !map_.nodes().empty() && std::ranges::none_of(map_.nodes(), [this](const auto& node) {
+    return node.address.empty() && replicas_on(node.replica.node) > 0;
+  });
+}
+
+std::optional<NodeId> Placer::last_node(std::optional<NodeId> without) const {
+  std::optional<NodeId> last;
+  for (const net::NodeRoute& node : map_.nodes()) {
+    if (node.draining || node.replica.node == without) continue;
+    if (last || node.address.empty()) return std::nullopt;
+    last = node.replica.node;
+  }
+  return last;
 }
 
 std::size_t Placer::replicas_on(NodeId node) const {
@@ -51,19 +70,26 @@ std::size_t Placer::replicas_on(NodeId node) const {
 }
 
 bool Placer::can_spare(NodeId node) const {
+  if (last_node(node)) return true;
   const std::vector<PlacementNode> left = nodes({node});
   return std::ranges::count(left, false, &PlacementNode::leaving) >=
          std::ptrdiff_t{kReplicasPerGroup};
 }
 
 std::vector<PlacementNode> Placer::nodes(const std::vector<NodeId>& lost) const {
+  std::set<NodeId> silent;
+  for (const raft::PeerStatus& peer : replica_.core().peers()) {
+    if (!peer.recently_active) silent.insert(peer.replica.node);
+  }
   std::vector<PlacementNode> nodes;
   for (const net::NodeRoute& node : map_.nodes()) {
     const NodeId id = node.replica.node;
     // It has joined, and never said hello.
     if (node.address.empty() && replicas_on(id) == 0) continue;
-    nodes.push_back(
-        {.node = id, .zone = node.zone, .leaving = node.draining || contains(lost, id)});
+    nodes.push_back({.node = id,
+                     .zone = node.zone,
+                     .leaving = node.draining || contains(lost, id),
+                     .silent = silent.contains(id)});
     if (!disks_ || !disks_->nodes.contains(id)) continue;
     nodes.back().disk_bytes = disks_->nodes.at(id).disk_bytes;
     nodes.back().other_bytes = disks_->nodes.at(id).other_bytes;
@@ -96,22 +122,36 @@ std::vector<NodeId> Placer::lost_nodes(const Now& now) {
 }
 
 std::vector<GroupReplicas> Placer::next(const Now& now) {
-  const std::vector<PlacementNode> all = nodes(lost_nodes(now));
+  const std::vector<NodeId> lost = lost_nodes(now);
+  const std::map<GroupId, NodeId> reported = std::exchange(stalled_, {});
+  std::vector<GroupReplicas> groups = places();
+  if (const auto last = last_node()) {
+    const std::vector<NodeId> only = {*last};
+    std::erase_if(groups, [&only](const GroupReplicas& group) { return group.nodes == only; });
+    for (GroupReplicas& group : groups) group.nodes = only;
+    return groups;
+  }
+  for (GroupReplicas& group : groups) {
+    const auto stalled = reported.find(group.group);
+    if (stalled == reported.end()) continue;
+    const auto since = silent_since_.find(stalled->second);
+    if (since != silent_since_.end() && now.monotonic_us - since->second >= kRetargetAfterUs) {
+      group.stalled = stalled->second;
+    }
+  }
+  const std::vector<PlacementNode> all = nodes(lost);
   // A node that has not answered would look empty, and get back the replicas that it gave away.
   const auto is_measured = [this](const PlacementNode& node) {
     return node.leaving || (disks_ && (disks_->complete || disks_->nodes.contains(node.node)));
   };
   const bool measured = std::ranges::all_of(all, is_measured);
   return place_replicas(
-      all, places(), {.disks = disks_ && disks_->relieves, .counts = measured || !expects_disks_});
+      all, groups, {.disks = disks_ && disks_->relieves, .counts = measured || !expects_disks_});
 }
 
 std::vector<GroupReplicas> Placer::places_of_new(std::size_t count) const {
   std::vector<PlacementNode> answering = nodes({});
-  for (const raft::PeerStatus& peer : replica_.core().peers()) {
-    const auto node = std::ranges::find(answering, peer.replica.node, &PlacementNode::node);
-    if (node != answering.end() && !peer.recently_active) node->leaving = true;
-  }
+  for (PlacementNode& node : answering) node.leaving = node.leaving || node.silent;
   std::vector<GroupReplicas> now = places();
   const GroupId last = now.back().group;
   for (std::size_t i = 1; i <= count; ++i) {
@@ -132,6 +172,13 @@ std::vector<ReplicaMove> Placer::moves_without(NodeId node) const {
   const std::vector<PlacementNode> left = nodes({node});
   std::vector<GroupReplicas> now = places();
   std::vector<ReplicaMove> moves;
+  if (const auto last = last_node(node)) {
+    for (const GroupReplicas& group : now) {
+      if (contains(group.nodes, node))
+        moves.push_back({.group = group.group, .from = node, .to = *last});
+    }
+    return moves;
+  }
   // Each round moves one replica of a group.
   const Evening evening{.disks = false};
   for (auto next = place_replicas(left, now, evening); !next.empty();

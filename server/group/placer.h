@@ -42,6 +42,9 @@ struct DiskUse {
 class Placer {
  public:
   static constexpr std::int64_t kTickUs = 1'000'000;
+  // A replica that is being copied to a node goes to another one once that node has been silent for
+  // this long. A restart takes less, so it does not discard the copy.
+  static constexpr std::int64_t kRetargetAfterUs = 10'000'000;
 
   // The replicas of a node that was silent for `replace_after_us` are replaced. Both references
   // must outlive the placer.
@@ -51,26 +54,33 @@ class Placer {
   // This replica begins to lead. From now on it measures how long other nodes are silent.
   void on_admitting() {
     silent_since_.clear();
+    stalled_.clear();
     disks_.reset();
   }
   // From now on a new leader evens nothing out before set_disks(): it could move replicas back to a
   // full disk.
   void expect_disks() { expects_disks_ = true; }
   void set_disks(DiskUse disks) { disks_ = std::move(disks); }
-  // There are several nodes, and the address of every node with replicas is known.
+  // The leader of `group` waits for a learner on `node` that does not reply.
+  void note_stalled(GroupId group, NodeId node) { stalled_.insert_or_assign(group, node); }
+  // There are several nodes, or a removed one still has replicas, and the address of every node
+  // with replicas is known.
   [[nodiscard]] bool active() const;
   // Returns the groups whose replicas should move now, with their new nodes. A leader calls this
-  // every kTickUs while active().
+  // every kTickUs while active(). If only one node is not drained, it gets the only replica of
+  // every group. GroupReplicas::stalled is set where that node is replaced.
   [[nodiscard]] std::vector<GroupReplicas> next(const Now& now);
   // The nodes for `count` new groups: three nodes that answer, or one if there are fewer.
   [[nodiscard]] std::vector<GroupReplicas> places_of_new(std::size_t count) const;
   // The moves if `node` were drained. Empty if it has no replicas.
   [[nodiscard]] std::vector<ReplicaMove> moves_without(NodeId node) const;
-  // Whether the other nodes are enough for the replicas of a group. Nodes that are drained do not
-  // count: they take no replicas.
+  // Whether `node` may be drained: three other nodes can take its replicas, or the cluster shrinks
+  // to one node. Nodes that are drained do not count: they take no replicas.
   [[nodiscard]] bool can_spare(NodeId node) const;
 
  private:
+  // The only member that is not drained, apart from `without`. Empty if there are more, or none.
+  [[nodiscard]] std::optional<NodeId> last_node(std::optional<NodeId> without = {}) const;
   // The number of groups that have a replica on `node`.
   [[nodiscard]] std::size_t replicas_on(NodeId node) const;
   [[nodiscard]] std::vector<PlacementNode> nodes(const std::vector<NodeId>& lost) const;
@@ -85,6 +95,8 @@ class Placer {
   const std::int64_t replace_after_us_;
   // The nodes with replicas that are silent now, and since when (monotonic time).
   std::map<NodeId, std::int64_t> silent_since_;
+  // Reported since the last next().
+  std::map<GroupId, NodeId> stalled_;
   std::optional<DiskUse> disks_;
   bool expects_disks_ = false;
 };

@@ -190,7 +190,7 @@ void SeatKeeper::step() {
   const auto table = shared_.router.table();
   for (const auto* const seats : {&found.unwanted, &found.replaced}) {
     for (GroupSeat* const seat : *seats) {
-      if (removed_.contains(seat->id()) || mutant(Mutant::kFilesDeletedUnasked)) {
+      if (seat->removed() || mutant(Mutant::kFilesDeletedUnasked)) {
         return dismiss(seat);
       }
       seat->ask_to_leave(table->nodes());
@@ -252,9 +252,7 @@ void SeatKeeper::delete_files(GroupSeat* seat) {
     ports_->run(
         Pool::kBackground, [this, seat] { return local_.remove(seat->id()); },
         [this, seat](const Result<void>& outcome) {
-          if (outcome) {
-            removed_.erase(seat->id());
-          } else {
+          if (!outcome) {
             // Again, before anything else is made or deleted.
             dismissed_ = seat;
             delete_at_ = ports_->now().monotonic_us + kTickUs;
@@ -288,11 +286,8 @@ void SeatKeeper::publish(GroupId group, GroupSeat* seat) {
   shared_.router.set_seats(std::move(table));
 }
 
-void SeatKeeper::on_removed(GroupId group) {
-  ports_->post([this, group] {
-    removed_.insert(group);
-    look();
-  });
+void SeatKeeper::on_removed() {
+  ports_->post([this] { look(); });
 }
 
 void SeatKeeper::stop(Task stopped) {

@@ -10,7 +10,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -76,8 +75,8 @@ class SeatKeeper {
 
   // The catalogue may have changed.
   void look();
-  // The group has removed its replica here. From any thread.
-  void on_removed(GroupId group);
+  // A group has removed its replica here (GroupSeat::removed()). From any thread.
+  void on_removed();
   // Finishes what is under way, then calls `stopped` on the lane. From any thread.
   void stop(Task stopped);
 
@@ -110,8 +109,6 @@ class SeatKeeper {
   const std::unique_ptr<Ports> ports_;
   // Every seat that was made here; other threads may still use one that is not in use any more.
   std::vector<std::unique_ptr<GroupSeat>> seats_;
-  // Groups that have removed their replica here.
-  std::set<GroupId> removed_;
   bool busy_ = false;
   // A seat that was stopped, and when its files are deleted.
   GroupSeat* dismissed_ = nullptr;

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <tuple>
@@ -36,6 +37,7 @@ struct Host {
   // Staying nodes with the same number are in the same zone.
   std::size_t zone = 0;
   bool leaving = true;
+  bool silent = false;
   std::size_t replicas = 0;
   // Groups whose preferred leader it is.
   std::size_t leads = 0;
@@ -55,6 +57,8 @@ struct Group {
   std::vector<Host*> members;
   bool changed = false;
   double bytes = 0;
+  // See GroupReplicas.
+  Host* stalled = nullptr;
 
   [[nodiscard]] bool has(const Host* host) const {
     return std::ranges::find(members, host) != members.end();
@@ -108,6 +112,7 @@ class Placement {
     for (const PlacementNode& node : nodes) {
       Host& host = host_of(node.node);
       host.leaving = node.leaving;
+      host.silent = node.silent;
       host.disk_bytes = static_cast<double>(node.disk_bytes);
       host.used_bytes = static_cast<double>(node.other_bytes);
       if (node.leaving) continue;
@@ -119,6 +124,7 @@ class Placement {
       Group& group = groups_.emplace_back();
       group.bytes = static_cast<double>(each.bytes);
       for (const NodeId node : each.nodes) group.add(&host_of(node));
+      if (each.stalled) group.stalled = &host_of(*each.stalled);
       group.changed = false;
     }
   }
@@ -145,12 +151,12 @@ class Placement {
   }
 
   // The best node for another replica of the group, or for that of `leaver`. Null if all staying
-  // nodes have a replica.
+  // nodes have a replica or are silent.
   [[nodiscard]] Host* successor(const Group& group, const Host* leaver = nullptr) const {
     Host* best = nullptr;
     std::tuple<bool, bool, std::size_t> least;
     for (Host* host : staying_) {
-      if (group.has(host)) continue;
+      if (group.has(host) || host->silent) continue;
       const std::tuple cost(group.shares_zone(host, leaver), host->fill(group.bytes) > kDiskRoomy,
                             host->replicas);
       if (best != nullptr && cost >= least) continue;
@@ -160,13 +166,20 @@ class Placement {
     return best;
   }
 
-  // Gives the group three replicas, and moves one that is on a leaving node or shares its zone.
+  // Gives the group three replicas, and moves one that is stalled, is on a leaving node or shares
+  // its zone.
   void repair(Group& group) const {
     while (group.members.size() < std::min(kReplicasPerGroup, staying_.size())) {
-      group.add(successor(group));
+      Host* const next = successor(group);
+      if (next == nullptr) break;
+      group.add(next);
     }
     while (group.members.size() > kReplicasPerGroup) group.remove(group.worst());
     if (group.members.empty()) return;
+    if (group.has(group.stalled)) {
+      if (Host* const next = successor(group, group.stalled)) group.replace(group.stalled, next);
+      return;
+    }
     Host* const worst = group.worst();
     if (!worst->leaving && !group.shares_zone(worst)) return;
     Host* const next = successor(group, worst);
@@ -178,7 +191,7 @@ class Placement {
   [[nodiscard]] Host* roomy_host(const Group& group, const Host* from) const {
     Host* best = nullptr;
     for (Host* host : staying_) {
-      const bool may = !group.has(host) && host->disk_bytes > 0 &&
+      const bool may = !group.has(host) && !host->silent && host->disk_bytes > 0 &&
                        host->fill(group.bytes) <= kDiskRoomy &&
                        (!group.shares_zone(host, from) || group.shares_zone(from));
       if (may && (best == nullptr || host->fill() < best->fill())) best = host;
@@ -295,8 +308,13 @@ std::vector<GroupReplicas> place_replicas(std::span<const PlacementNode> nodes,
   for (std::size_t group = 0; group < now.size(); ++group) {
     std::vector<NodeId> wanted = placement.nodes(group);
     if (wanted == now[group].nodes) continue;
-    changes.push_back(
-        {.group = now[group].group, .nodes = std::move(wanted), .bytes = now[group].bytes});
+    const std::optional<NodeId>& stalled = now[group].stalled;
+    const bool replaced = stalled && std::ranges::count(wanted, *stalled) == 0 &&
+                          std::ranges::count(now[group].nodes, *stalled) > 0;
+    changes.push_back({.group = now[group].group,
+                       .nodes = std::move(wanted),
+                       .bytes = now[group].bytes,
+                       .stalled = replaced ? stalled : std::nullopt});
   }
   return changes;
 }

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -35,6 +36,8 @@ struct PlacementNode {
   // The size of its disk, 0 if unknown, and how much of it is used by other things than replicas.
   std::uint64_t disk_bytes = 0;
   std::uint64_t other_bytes = 0;
+  // It does not answer at the moment. It keeps its replicas, but gets no new ones.
+  bool silent = false;
 };
 
 struct GroupReplicas {
@@ -43,6 +46,8 @@ struct GroupReplicas {
   std::vector<NodeId> nodes;
   // What one replica takes on a disk.
   std::uint64_t bytes = 0;
+  // A silent member of `nodes` that has not received its replica yet.
+  std::optional<NodeId> stalled{};
 };
 
 // Parts of a disk. Above the first one a node gives replicas away, to nodes that stay below the
@@ -67,7 +72,7 @@ inline constexpr std::size_t kReplicasPerGroup = 3;
 // the result is empty, which takes a few rounds. The rules, the most important first:
 //
 // * A group has replicas on three nodes, or on all if there are fewer. A replica on a leaving node
-//   keeps its place until another node can take it.
+//   keeps its place until another node can take it. So does a stalled one.
 // * The replicas of a group lie in as many zones as possible.
 // * No disk is fuller than kDiskHigh. Only one replica of a result moves for that.
 // * All nodes have about as many replicas. One moves only to a node that has at least two fewer,

@@ -223,8 +223,10 @@ std::vector<NodeId> ClusterLinks::others() const {
   for (const net::NodeRoute& node : members_of(host_)) {
     if (node.replica.node != self_.replica.node) others.push_back(node.replica.node);
   }
-  // The catalogue of a node that has just joined is empty.
-  return others.empty() ? met_ : others;
+  // The catalogue of a node that has just joined is empty. That of a leader is current: the nodes
+  // that it has met were removed.
+  const bool leads = host_.router().meta_leader() == self_.replica.node;
+  return others.empty() && !leads ? met_ : others;
 }
 
 void ClusterLinks::on_tick() {

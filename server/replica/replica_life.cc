@@ -2,6 +2,7 @@
 // replica.h.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -256,7 +257,8 @@ void Replica::answer_leave(const net::LeaveRequest& request) {
     if (core_.membership().contains(request.from)) return;
     ports_.send({.group = group_,
                  .incarnation = incarnation_,
-                 .body = net::LeaveReply{.from = core_.self(), .to = request.from}});
+                 .body = net::LeaveReply{
+                     .from = core_.self(), .to = request.from, .nonce = request.nonce}});
   };
   if (mutant(Mutant::kLeaveNotConfirmed)) return answer({});
   if (admitting()) confirm_read(ports_.now().monotonic_us + kLeavePatienceUs, answer);
@@ -276,6 +278,20 @@ void Replica::gone(NodeId node) {
 
 // ---------------------------------------------------------------- trouble
 
+namespace {
+
+// The nodes that an election needs. Empty unless the group has several voters.
+std::string quorum_text(const raft::Membership& members) {
+  if (members.voters.size() < 2) return {};
+  std::vector<std::uint32_t> nodes;
+  nodes.reserve(members.voters.size());
+  for (const ReplicaId& voter : members.voters) nodes.push_back(voter.node.value());
+  return fmt::format("; an election needs {} of the nodes {}", nodes.size() / 2 + 1,
+                     fmt::join(nodes, ", "));
+}
+
+}  // namespace
+
 Error Replica::refusal() const {
   if (!damage_.empty()) {
     return halted_error({.node = core_.self().node,
@@ -288,7 +304,8 @@ Error Replica::refusal() const {
   if (core_.left_behind()) return {Errc::kNotLeader, left_behind_text()};
   const auto leader = core_.leader();
   if (!leader) {
-    return {Errc::kNotLeader, fmt::format("group {} has no leader yet", group_.value())};
+    return {Errc::kNotLeader, fmt::format("group {} has no leader yet{}", group_.value(),
+                                          quorum_text(core_.membership()))};
   }
   if (*leader != core_.self()) {
     return {Errc::kNotLeader,

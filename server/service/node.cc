@@ -104,6 +104,11 @@ void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
   group.set_waiting_segments(static_cast<std::uint32_t>(status.usage.waiting_segments));
   group.set_segments(static_cast<std::uint32_t>(status.usage.segments));
   for (const ReplicaId& voter : status.members.voters) group.add_voters(voter.node.value());
+  // During a joint change the group still needs its outgoing voters.
+  for (const ReplicaId& voter : status.members.outgoing) {
+    if (std::ranges::count(group.voters(), voter.node.value()) == 0)
+      group.add_voters(voter.node.value());
+  }
   for (const ReplicaId& learner : status.members.learners) {
     group.add_learners(learner.node.value());
   }
