@@ -208,6 +208,7 @@ class Walk : public std::enable_shared_from_this<Walk> {
         [this, index](Answer older) {
           if (older.response.has_failure()) return respond_(std::move(older));
           merge(sections_[index], older.response.offsets());
+          begin_at_lost_records(older.response.offsets(), sections_[index + 1]);
           add_offsets(index + 1);
         });
   }
@@ -227,6 +228,17 @@ class Walk : public std::enable_shared_from_this<Walk> {
     all.set_offset(older.offset());
     all.clear_offset_time_us();
     if (older.has_offset_time_us()) all.set_offset_time_us(older.offset_time_us());
+  }
+
+  // A recovered section may end before `next` begins. The lost records can have any time up to
+  // `next.after`, so a lookup of such a time returns the first of them, and the read reports a gap.
+  void begin_at_lost_records(const wire::OffsetsReply& older, const net::Section& next) {
+    const wire::OffsetsRequest& wanted = request_.offsets();
+    const bool may_be_lost = wanted.has_at_us() && wanted.at_us() <= next.after &&
+                             older.watermark() < next.first.value();
+    if (!may_be_lost || !has_start_ || std::exchange(has_offset_, true)) return;
+    answer_.response.mutable_offsets()->set_offset(older.watermark());
+    answer_.response.mutable_offsets()->clear_offset_time_us();
   }
 
   void trim() {

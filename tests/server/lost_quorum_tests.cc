@@ -243,6 +243,23 @@ TEST_F(ForgottenMove, AGroupThatHasForgottenItsSealTakesNoAppend) {
   EXPECT_EQ(read(5).read().next_offset(), 10U);
 }
 
+TEST_F(ForgottenMove, ATimeAmongLostRecordsFindsTheStartOfTheGap) {
+  ASSERT_NO_FATAL_FAILURE(play(true, false));
+  advance(15);
+  const auto offset_at = [this](TimeUs time) {
+    wire::Request request;
+    request.mutable_offsets()->set_stream(trial.stream);
+    request.mutable_offsets()->set_at_us(time);
+    return call(kData, request).offsets().offset();
+  };
+  const TimeUs before_gap = read(0).read().batches(0).append_time_us();
+  const TimeUs after_gap = read(5).read().batches(0).append_time_us();
+  EXPECT_EQ(offset_at(before_gap), 0U);
+  EXPECT_EQ(offset_at(before_gap + 1), 3U);
+  EXPECT_THAT(read(3).failure().message(), HasSubstr("offsets 3 to 4 were lost"));
+  EXPECT_EQ(offset_at(after_gap), 5U);
+}
+
 TEST_F(ForgottenMove, AGroupThatHasForgottenItsSectionOpensItAgain) {
   ASSERT_NO_FATAL_FAILURE(play(false, false));
   advance(15);
