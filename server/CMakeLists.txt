@@ -94,6 +94,7 @@ lignum_library(lignum_service
     service/cluster.cc
     service/consumers.cc
     service/dispatch.cc
+    service/forward.cc
     service/loads.cc
     service/node.cc
     service/rates.cc
@@ -104,7 +105,7 @@ lignum_library(lignum_service
     service/streams.cc
     service/users.cc
   PUBLIC lignum_group lignum_search lignum_wire_schema
-  PRIVATE lignum_text)
+  PRIVATE lignum_client lignum_text)
 
 # Serves Kafka clients: their messages, and what these mean to the services.
 lignum_library(lignum_kafka

@@ -66,8 +66,10 @@ Courier::Courier(World& world, SimNetwork& network, std::vector<SimNode*> nodes)
       errand->call.request.set_deadline_ms(
           static_cast<std::uint32_t>(1 + limit / net::kMillisecond));
       node->later(limit, [errand] {
-        finish(*errand,
-               {.error = Error(Errc::kTimeout, "no reply"), .response = {}, .payload = {}});
+        finish(*errand, {.error = Error(Errc::kTimeout, "no reply"),
+                         .maybe_processed = true,
+                         .response = {},
+                         .payload = {}});
       });
       attempt(errand);
     });

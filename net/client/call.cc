@@ -4,15 +4,15 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 
+#include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
-
-namespace {
 
 bool changes_something(const wire::Request& request) {
   switch (request.body_case()) {
@@ -56,7 +56,13 @@ bool changes_something(const wire::Request& request) {
   return true;
 }
 
-}  // namespace
+Error deadline_error(std::string text, const std::optional<Error>& cause) {
+  if (!cause) return {Errc::kTimeout, std::move(text)};
+  const Errc code = cause->code() == Errc::kNoSpace ? Errc::kNoSpace : Errc::kTimeout;
+  // The attempt, or a node that it waited for, has run into the same deadline.
+  if (cause->message().contains("deadline")) return {code, cause->message()};
+  return {code, text + "; the last attempt ended with " + cause->describe()};
+}
 
 std::optional<GroupId> group_of(const wire::Request& request) {
   if (request.has_group()) return GroupId(request.group());
@@ -67,7 +73,8 @@ std::optional<GroupId> group_of(const wire::Request& request) {
   const bool for_meta =
       request.has_create_stream() || request.has_change_stream() || request.has_delete_stream() ||
       request.has_init_producer() || request.has_join() || request.has_remove_node() ||
-      request.has_drain_node() || request.has_add_groups() || request.consumers().find().create();
+      request.has_drain_node() || request.has_add_groups() || request.consumers().find().create() ||
+      request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
   return for_meta ? std::optional(kMetaGroup) : std::nullopt;
 }
 

@@ -47,10 +47,20 @@ struct Call {
   Moment deadline = kMomentMax;
   Retry retry = Retry::kIdempotent;
   CallHandler done;
+  // Gets the error of each attempt that is repeated. Runs on the thread of `done`; may be null.
+  std::function<void(const Error&)> on_retry{};
 };
 
 // The group whose leader has to serve a request without a shard. Empty: any node can.
 [[nodiscard]] std::optional<GroupId> group_of(const wire::Request& request);
+
+// True if the request changes state, so that a lost response leaves its outcome unknown.
+[[nodiscard]] bool changes_something(const wire::Request& request);
+
+// Returns the error of an operation whose deadline has passed. `text` says so, and `cause` is the
+// error of the last attempt, if one failed. The code is kTimeout, or kNoSpace if that was the
+// cause.
+[[nodiscard]] Error deadline_error(std::string text, const std::optional<Error>& cause);
 
 // Returns the error of a response, or nothing if it has a body.
 [[nodiscard]] std::optional<Error> failure_of(const wire::Response& response);

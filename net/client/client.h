@@ -114,6 +114,10 @@ struct ClientOptions {
   // records; they end with kCancelled. So each shard has a prefix of the records sent to it,
   // without holes.
   bool stop_at_failure = false;
+  // If a shard no longer knows this producer's last batch, the next append fails (kOutOfSequence,
+  // kUnknownProducer) instead of starting a new session. The shard may have lost acknowledged
+  // records, for example in a restore, or may only have evicted the producer.
+  bool stop_at_lost_session = false;
   // A batch is sent when it has this many bytes or when linger has passed. If linger is zero, it is
   // sent as soon as fewer than two batches of its shard are in flight. So a single append is sent
   // at once, and a burst collects into large batches.
@@ -125,6 +129,9 @@ struct ClientOptions {
   // Ask only `endpoints`, never other nodes or leaders that replies name. With one endpoint, every
   // reply is what this node itself knows.
   bool only_endpoints = false;
+  // host:port of a node to which the endpoints forward every request. Such requests are not
+  // retried.
+  std::string forward_to{};
   // connect() succeeds without a node. Each request then waits for one until its deadline.
   bool connect_later = false;
   // Limit for the bytes of records without an outcome. Above it append() fails with kOverloaded,
@@ -376,8 +383,8 @@ class Client {
   // remain members of their groups until another node replaces them.
   virtual Result<void> remove_node(NodeId node) = 0;
   // Has the replicas of a node moved to other nodes, and returns the moves; with `dry_run` nothing
-  // is changed. kInvalidArgument if no other node can take them. They have moved when stat() of the
-  // node names group 0 only.
+  // is changed. kInvalidArgument unless three other nodes remain, or exactly one. They have moved
+  // when stat() of the node names group 0 only.
   virtual Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) = 0;
   // Lets a node have replicas again.
   virtual Result<void> undrain_node(NodeId node) = 0;

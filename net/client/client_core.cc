@@ -116,6 +116,7 @@ void ClientCore::end_start(std::optional<Error> error) {
 }
 
 void ClientCore::call(Call call, Moment now) {
+  if (!options_.forward_to.empty()) call.retry = Retry::kNever;
   const std::uint64_t token = next_token_++;
   Pending pending{.call = std::move(call),
                   .retry_at = kMomentMax,
@@ -181,47 +182,59 @@ ConnectionCore& ClientCore::endpoint(std::size_t index) {
   return *connections_.at(*id);
 }
 
-std::optional<ClientCore::ConnectionId> ClientCore::any_connection() {
+std::optional<ClientCore::ConnectionId> ClientCore::any_connection(Moment now) {
   const std::size_t count = endpoints_.size();
+  std::optional<std::size_t> chosen;
   for (std::size_t i = 0; i < count; ++i) {
     const std::size_t candidate = (current_endpoint_ + i) % count;
-    const auto id = connection_to(endpoints_.at(candidate));
-    if (id && connections_.at(*id)->usable()) {
-      current_endpoint_ = candidate;
-      return id;
+    ConnectionCore& connection = endpoint(candidate);
+    if (!connection.usable()) continue;
+    if (!connection.unreachable()) {
+      chosen = candidate;
+      break;
     }
+    connection.probe(now);
+    if (!chosen) chosen = candidate;
   }
-  return std::nullopt;
+  if (!chosen) return std::nullopt;
+  current_endpoint_ = *chosen;
+  return connection_to(endpoints_.at(*chosen));
 }
 
-std::optional<ClientCore::ConnectionId> ClientCore::connection_for(const Call& call) {
-  if (!call.address.empty()) return connection_to(call.address);
-  if (options_.only_endpoints) return any_connection();
+ClientCore::Route ClientCore::route_for(const Call& call, Moment now) {
+  if (!call.address.empty()) return {.connection = connection_to(call.address)};
+  if (options_.only_endpoints)
+    return {.connection = any_connection(now), .forward_to = options_.forward_to};
   std::optional<std::string_view> leader;
   if (call.shard) {
     leader = routing_.leader_of(*call.shard);
   } else if (const auto group = group_of(call.request)) {
     leader = routing_.leader_of(*group);
   }
-  if (leader) {
-    const auto id = connection_to(*leader);
-    if (id && connections_.at(*id)->usable()) {
-      return id;
-    }
+  const auto id = leader ? connection_to(*leader) : std::nullopt;
+  if (!leader || !id) return {.connection = any_connection(now)};
+  ConnectionCore& direct = *connections_.at(*id);
+  if (direct.unreachable()) {
+    direct.probe(now);
+    return {.connection = any_connection(now), .forward_to = *leader};
   }
-  return any_connection();
+  // A leader that could be reached before has probably failed, and another node takes over.
+  if (!direct.usable()) return {.connection = any_connection(now)};
+  return {.connection = id, .forward_to = addresses_differ_ ? *leader : std::string_view()};
 }
 
 void ClientCore::attempt(std::uint64_t token, Pending& pending, Moment now) {
   pending.retry_at = kMomentMax;
-  const auto id = connection_for(pending.call);
+  const Route route = route_for(pending.call, now);
   pending.asked = current_endpoint_;
-  if (id) {
+  pending.connection = route.connection;
+  if (route.connection) {
     // Keep the request for another attempt, or for learn(). The payload is shared, not copied.
     const bool again = pending.call.retry != Retry::kNever || group_of(pending.call.request);
-    connections_.at(*id)->submit(token,
-                                 again ? pending.call.request : std::move(pending.call.request),
-                                 pending.call.payload, pending.call.deadline, now);
+    wire::Request request = again ? pending.call.request : std::move(pending.call.request);
+    if (!route.forward_to.empty()) request.set_forward_to(std::string(route.forward_to));
+    connections_.at(*route.connection)
+        ->submit(token, std::move(request), pending.call.payload, pending.call.deadline, now);
     return;
   }
   CallResult result{
@@ -252,6 +265,10 @@ std::optional<Error> ClientCore::common_trouble() {
 void ClientCore::park(std::uint64_t token, Pending& pending, Moment until) {
   pending.retry_at = std::min(until, pending.call.deadline);
   parked_.emplace(pending.retry_at, token);
+  if (!pending.call.on_retry || !pending.trouble) return;
+  ended_.push_back({.done = [tell = pending.call.on_retry,
+                             error = *pending.trouble](const CallResult&) { tell(error); },
+                    .result = {}});
 }
 
 bool ClientCore::shall_retry(const Pending& pending, const CallResult& result) const {
@@ -301,6 +318,14 @@ void ClientCore::on_result(std::uint64_t token, CallResult result, Moment now) {
     park(token, pending, now);
     return;
   }
+  const bool cut_off =
+      result.error && result.error->code() == Errc::kTimeout && !result.response.has_failure();
+  if (cut_off && pending.trouble && pending.trouble->code() != Errc::kTimeout) {
+    // The last attempt may have had almost no time, so the one before it can say more.
+    result.error =
+        Error(Errc::kTimeout, result.error->message() + "; an earlier attempt ended with " +
+                                  pending.trouble->describe());
+  }
   result.maybe_processed = pending.maybe_processed;
   end(token, std::move(result));
 }
@@ -338,6 +363,10 @@ void ClientCore::learn(const Pending& pending, const CallResult& result, Moment 
     return;
   }
   if (!suggests_stale_routing(pending.call, result)) return;
+  if (pending.connection &&
+      result.response.failure().leader() == connections_.at(*pending.connection)->address()) {
+    addresses_differ_ = true;
+  }
   if (pending.call.shard) routing_.correct_group(*pending.call.shard, result.response.failure());
   const bool corrected =
       pending.call.shard
@@ -384,11 +413,7 @@ void ClientCore::end(std::uint64_t token, CallResult result) {
 }
 
 void ClientCore::expire(std::uint64_t token, const Pending& pending) {
-  std::string why = "the deadline passed";
-  if (pending.trouble) {
-    why += "; the last attempt ended with " + pending.trouble->describe();
-  }
-  end(token, {.error = Error(Errc::kTimeout, std::move(why)),
+  end(token, {.error = deadline_error("the deadline passed", pending.trouble),
               .maybe_processed = pending.maybe_processed,
               .response = {},
               .payload = {}});

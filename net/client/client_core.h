@@ -25,7 +25,8 @@ namespace lignum::net {
 
 // The logic of the client, without sockets, threads or a clock. It keeps one ConnectionCore for
 // each address, sends each call to the leader of its shard or to any endpoint, retries calls until
-// their deadline, and refreshes the routing cache.
+// their deadline, and refreshes the routing cache. If it has never been able to connect to a
+// leader, another node forwards the calls to it (Request.forward_to).
 //
 // Owned by ClientShell or a simulator; used by one thread. Every call ends exactly once and is then
 // returned by take_ended(). The owner runs the handlers, so a handler may start the next call. If
@@ -49,6 +50,7 @@ class ClientCore {
     std::string own_name;
     // As in ClientOptions.
     bool only_endpoints = false;
+    std::string forward_to{};
     Moment connect_timeout = 5 * kSecond;
     Backoff::Options backoff;
     // Seed of the random part of every pause.
@@ -117,6 +119,14 @@ class ClientCore {
     std::size_t asked = 0;
     // Connections that were refused (is_refusal()).
     std::size_t refused = 0;
+    // The connection of the last attempt.
+    std::optional<ConnectionId> connection{};
+  };
+  struct Route {
+    // Empty if every candidate is pausing after a failure.
+    std::optional<ConnectionId> connection;
+    // As Request.forward_to.
+    std::string_view forward_to{};
   };
   struct Starting {
     std::function<void(std::optional<Error>)> done;
@@ -127,9 +137,10 @@ class ClientCore {
     std::size_t refused = 0;
   };
 
-  // Returns nothing if every candidate is pausing after a failure.
-  [[nodiscard]] std::optional<ConnectionId> connection_for(const Call& call);
-  [[nodiscard]] std::optional<ConnectionId> any_connection();
+  // The view in the result is valid until the routing cache changes.
+  [[nodiscard]] Route route_for(const Call& call, Moment now);
+  // Prefers endpoints that are not known to be unreachable, and probes those that it passes over.
+  [[nodiscard]] std::optional<ConnectionId> any_connection(Moment now);
   [[nodiscard]] ConnectionCore& endpoint(std::size_t index);
   // Returns nothing if there are too many connections, and all are needed.
   [[nodiscard]] std::optional<ConnectionId> connection_to(std::string_view address);
@@ -172,6 +183,9 @@ class ClientCore {
   ConnectionCore::Limits limits_;
   std::optional<Starting> starting_;
   bool refreshing_ = false;
+  // A node has named its own address as that of the leader. So addresses lead elsewhere from here,
+  // as the local port of a tunnel does, and every call names the node that it is meant for.
+  bool addresses_differ_ = false;
   // When to ask again who belongs to the cluster.
   Moment refresh_at_ = kMomentMax;
   bool stopped_ = false;

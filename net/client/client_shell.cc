@@ -59,6 +59,7 @@ ClientCore::Options core_options(const ClientOptions& options, const ClientAcces
           .key = access.key,
           .own_name = own_name,
           .only_endpoints = options.only_endpoints,
+          .forward_to = options.forward_to,
           .connect_timeout = in_moments(options.connect_timeout),
           .backoff = {},
           .seed = random_seed()};
@@ -71,6 +72,7 @@ Producer::Options producer_options(const ClientOptions& options) {
   producer.settings.linger = in_moments(options.linger);
   producer.settings.append_deadline = in_moments(options.append_deadline);
   producer.settings.stop_at_failure = options.stop_at_failure;
+  producer.settings.stop_at_lost_session = options.stop_at_lost_session;
   producer.settings.wait_while_halted = options.wait_while_halted;
   producer.settings.codec = codec_from_name(options.compression).value_or(Codec::kNone);
   producer.buffer_bytes_max = options.buffer_bytes_max;
@@ -297,6 +299,10 @@ void ClientShell::resolve_for_producer(const std::string& name, Moment now) {
   Call call;
   call.request.set_acts_for(own_name_);
   call.request.mutable_resolve()->add_names(name);
+  call.on_retry = [this](const Error& error) {
+    const MutexLock lock(producer_mutex_);
+    producer_.on_setup_retry(error);
+  };
   call.deadline = now + in_moments(options_.append_deadline);
   call.done = [this, name](const CallResult& result) {
     const MutexLock lock(producer_mutex_);
@@ -318,6 +324,10 @@ void ClientShell::init_producer(Moment now) {
   Call call;
   call.request.set_acts_for(own_name_);
   call.request.mutable_init_producer();
+  call.on_retry = [this](const Error& error) {
+    const MutexLock lock(producer_mutex_);
+    producer_.on_setup_retry(error);
+  };
   call.deadline = now + in_moments(options_.append_deadline);
   call.done = [this](const CallResult& result) {
     const MutexLock lock(producer_mutex_);

@@ -79,6 +79,7 @@ void ConnectionCore::move_to(std::string address) {
   backoff_.reset();
   patience_ = std::min(kFirstPatience, options_.connect_timeout);
   last_error_.reset();
+  reached_ = false;
   limits_ = {};
 }
 
@@ -150,6 +151,7 @@ void ConnectionCore::on_hello(const wire::Response& response, Moment now) {
   take(limits_.batch_bytes, hello.batch_bytes_max());
   take(limits_.record_bytes, hello.record_bytes_max());
   state_ = State::kReady;
+  reached_ = true;
   timer_ = kMomentMax;
   last_error_.reset();
   backoff_.reset();

@@ -112,6 +112,10 @@ class ConnectionCore {
   [[nodiscard]] bool busy() const { return !waiting_.empty() || !sent_.empty(); }
   // Gives the next attempt to connect the whole connect_timeout.
   void be_patient() { patience_ = options_.connect_timeout; }
+  // Connects without a request, unless a connection is open or pausing.
+  void probe(Moment now) {
+    if (state_ == State::kIdle) open(now);
+  }
   // Closes the socket and connects to another address from now on. Only while !busy().
   void move_to(std::string address);
 
@@ -134,6 +138,8 @@ class ConnectionCore {
   [[nodiscard]] State state() const { return state_; }
   // True unless the connection pauses after a failure.
   [[nodiscard]] bool usable() const { return state_ != State::kBackoff; }
+  // True if attempts to connect have failed, and none has ever succeeded.
+  [[nodiscard]] bool unreachable() const { return !reached_ && last_error_.has_value(); }
   // End of the pause. Only valid while !usable().
   [[nodiscard]] Moment pause_end() const { return timer_; }
   // Why the last connection ended.
@@ -194,6 +200,7 @@ class ConnectionCore {
   // The id in the last reply to a hello.
   std::string cluster_;
   std::optional<Error> last_error_;
+  bool reached_ = false;
   // Requests that wait for the handshake, in the order of submit().
   std::vector<Waiting> waiting_;
   // Outstanding requests by id.

@@ -257,7 +257,7 @@ void Producer::expire_staged(Moment now) {
         std::ranges::find_if(staged, [&](const Staged& record) { return record.deadline > now; });
     for (auto record = staged.begin(); record != late; ++record) {
       fail_now(std::move(record->waiter), record->bytes,
-               Error(Errc::kTimeout, "the deadline passed before it could be sent"));
+               deadline_error("the deadline passed before it could be sent", setup_trouble_));
     }
     staged.erase(staged.begin(), late);
     if (staged.empty()) {
@@ -450,6 +450,7 @@ void Producer::turn(Moment now) {
       unstage(*stream, {.moment = now, .wall = 0});
     }
   }
+  if (staging_.empty()) setup_trouble_.reset();
   next_wakeup_ = kMomentMax;
   for (const Stream* stream : staging_) {
     next_wakeup_ = std::min(next_wakeup_, stream->staged.front().deadline);
@@ -476,7 +477,7 @@ std::optional<Error> Producer::trouble() const {
   for (const ProducerShard* shard : active_) {
     if (auto trouble = shard->trouble()) return trouble;
   }
-  return std::nullopt;
+  return staging_.empty() ? std::nullopt : setup_trouble_;
 }
 
 void Producer::stop() {

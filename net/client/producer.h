@@ -87,6 +87,9 @@ class Producer {
   void on_stream_failed(std::string_view name, const Error& error);
   void on_identity(ProducerId id, std::int16_t epoch);
   void on_identity_failed(Moment now);
+  // A request for a stream or a producer id failed and is repeated. Records that expire while they
+  // wait for it report this error as the cause.
+  void on_setup_retry(const Error& error) { setup_trouble_ = error; }
   void on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result, Moment now);
 
   void turn(Moment now);
@@ -179,6 +182,8 @@ class Producer {
   std::optional<ProducerIdentity> identity_;
   std::uint64_t next_generation_ = 1;
   bool identity_requested_ = false;
+  // From on_setup_retry(), until no record waits for such a request.
+  std::optional<Error> setup_trouble_;
   std::optional<Moment> identity_retry_at_;
   Backoff identity_backoff_;
   std::size_t buffered_bytes_ = 0;

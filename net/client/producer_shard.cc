@@ -7,7 +7,6 @@
 #include <limits>
 #include <optional>
 #include <span>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -85,14 +84,11 @@ Verdict verdict_of(const Error& error) {
   return Verdict::kOpen;
 }
 
-// Returns the error of an expired batch. kNoSpace is kept, because the user can do something about
-// it.
-Error expired(std::string text, const ProducerBatch& batch) {
-  const bool no_space = batch.trouble && batch.trouble->code() == Errc::kNoSpace;
-  if (batch.trouble) {
-    text += "; the last attempt ended with " + batch.trouble->describe();
-  }
-  return {no_space ? Errc::kNoSpace : Errc::kTimeout, std::move(text)};
+// True if a batch that a full disk has refused has too little time left for another attempt. One
+// that the deadline cuts off would turn the certain kNoSpace into an unknown outcome or a timeout.
+bool is_too_late(const ProducerBatch& batch, const ProducerSettings& settings, Moment now) {
+  const Moment needed = std::min(kSecond, settings.append_deadline / 2);
+  return batch.trouble && batch.trouble->code() == Errc::kNoSpace && batch.deadline - now < needed;
 }
 
 }  // namespace
@@ -252,6 +248,10 @@ void ProducerShard::turn(const std::optional<ProducerIdentity>& identity, Moment
       return;
     }
     resume_at_.reset();
+    if (!sent_.empty() && is_too_late(sent_.front(), settings_, now)) {
+      resume_at_ = sent_.front().deadline;
+      return;
+    }
     resend(now, output);
   }
   adopt(identity);
@@ -304,12 +304,17 @@ void ProducerShard::resend(Moment now, ProducerOutput& output) {
 }
 
 void ProducerShard::expire(Moment now, ProducerOutput& output) {
+  // Batches that were never sent have waited for the oldest one.
+  const bool any_expires = !queue_.empty() && queue_.front().deadline <= now;
+  const std::optional<Error> blocked_by = any_expires ? trouble() : std::nullopt;
   // Deadlines ascend in both queues, and every batch in sent_ is older than those in queue_.
   while (!sent_.empty() && sent_.front().deadline <= now) {
-    end_sent(0, expired("not acknowledged before the deadline", sent_.front()), output);
+    end_sent(0, deadline_error("not acknowledged before the deadline", sent_.front().trouble),
+             output);
   }
   while (!queue_.empty() && queue_.front().deadline <= now) {
-    Error error = expired("the deadline passed before it could be sent", queue_.front());
+    Error error = deadline_error("the deadline passed before it could be sent",
+                                 queue_.front().trouble ? queue_.front().trouble : blocked_by);
     end(std::move(queue_.front()), std::unexpected(std::move(error)), output);
     queue_.pop_front();
   }
@@ -383,7 +388,7 @@ void ProducerShard::on_refusal(std::size_t position, const Error& error, Moment 
         if (error.code() == Errc::kUnknownProducer && batch.base_sequence == 0) {
           session_ = Session::kForgotten;
         }
-        if (batch.unresolved) {
+        if (batch.unresolved || settings_.stop_at_lost_session) {
           end_sent(position, error, output);
         } else {
           unstamp_from(position, batch.base_sequence);

@@ -32,6 +32,8 @@ struct ProducerSettings {
   Backoff::Options backoff;
   // ClientOptions::stop_at_failure.
   bool stop_at_failure = false;
+  // ClientOptions::stop_at_lost_session.
+  bool stop_at_lost_session = false;
   // ClientOptions::wait_while_halted.
   bool wait_while_halted = false;
 };

@@ -16,6 +16,7 @@
 #include "server/access/caller.h"
 #include "server/router.h"
 #include "server/service/call.h"
+#include "server/service/forward.h"
 #include "server/service/node.h"
 #include "server/service/rates.h"
 #include "server/service/rights.h"
@@ -27,6 +28,8 @@ namespace lignum::server {
 namespace {
 
 void serve(const ServiceContext& context, Call call, Respond respond) {
+  if (is_for_another_node(context, call))
+    return forward_request(context, std::move(call), std::move(respond));
   const Router& router = context.router;
   using Body = wire::Request::BodyCase;
   switch (call.request.body_case()) {

@@ -793,5 +793,52 @@ TEST(ProducerTest, StopTellsOutcomesInTheOrderOfAppends) {
   EXPECT_EQ(told, asked);
 }
 
+// The node is slow, so an attempt that starts shortly before the deadline gets no answer.
+TEST(Producer, AFullDiskIsReportedAlthoughTheLastAttemptWouldBeCutOff) {
+  Bench bench;
+  const Moment deadline = bench.now + small_options().settings.append_deadline;
+  bench.append("a");
+  for (bench.turn(); bench.outcomes.empty(); bench.turn()) {
+    if (!bench.sends.empty() && deadline - bench.now > 500 * kMillisecond)
+      bench.refuse(Errc::kNoSpace);
+    bench.now += 10 * kMillisecond;
+  }
+  EXPECT_EQ(bench.outcomes.at("a").error().code(), Errc::kNoSpace);
+}
+
+TEST(Producer, ARecordThatWaitedForAProducerIdNamesTheCause) {
+  Bench bench;
+  bench.append("a");
+  bench.producer.turn(bench.now);
+  ASSERT_TRUE(bench.producer.take_output().init_producer);
+  const Error full(Errc::kNoSpace, "the disk is full");
+  bench.producer.on_setup_retry(full);
+  EXPECT_TRUE(bench.producer.trouble().has_value());
+  bench.now += small_options().settings.append_deadline;
+  bench.turn();
+  EXPECT_EQ(bench.outcomes.at("a").error().code(), Errc::kNoSpace);
+}
+
+TEST(Producer, ALostSessionFailsTheAppendOnRequest) {
+  Producer::Options options = small_options();
+  options.settings.stop_at_lost_session = true;
+  Bench bench(options);
+  bench.append("a");
+  bench.turn();
+  bench.serve();
+  bench.append("b");
+  bench.turn();
+  bench.refuse(Errc::kOutOfSequence);
+  bench.turn();
+  EXPECT_EQ(bench.outcomes.at("b").error().code(), Errc::kOutOfSequence);
+}
+
+TEST(Producer, AnErrorMentionsTheDeadlineOnce) {
+  const Error inner = deadline_error("the deadline passed", Error(Errc::kNotLeader, "no leader"));
+  EXPECT_EQ(inner.message(),
+            "the deadline passed; the last attempt ended with not-leader: no leader");
+  EXPECT_EQ(deadline_error("the deadline passed", inner).message(), inner.message());
+}
+
 }  // namespace
 }  // namespace lignum::net

@@ -1,0 +1,74 @@
+#include "server/service/forward.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "net/client/call.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server {
+
+namespace {
+
+std::string forwarded_user(const ServiceContext& context, const Caller& caller) {
+  if (caller.acts_for_others) return caller.acts_for;
+  return caller.has_token ? Caller::kNode : name_to_act_for(*context.router.users(), caller);
+}
+
+bool is_member_address(const ServiceContext& context, const std::string& address) {
+  const auto table = context.router.table();
+  return std::ranges::any_of(table->nodes(), [&](const net::NodeRoute& node) {
+    return node.address == address || context.address_of(node.replica.node) == address;
+  });
+}
+
+}  // namespace
+
+bool is_for_another_node(const ServiceContext& context, const Call& call) {
+  const std::string& target = call.request.forward_to();
+  return !target.empty() && context.address_of(NodeId(context.facts.node_id)) != target;
+}
+
+void forward_request(const ServiceContext& context, Call call, Respond respond) {
+  std::string target = call.request.forward_to();
+  const std::uint32_t node = context.facts.node_id;
+  // Clients must not make this node connect to arbitrary addresses.
+  if (!is_member_address(context, target)) {
+    return respond(
+        failure(Error(Errc::kNotLeader, fmt::format("node {} knows no node at {}", node, target))));
+  }
+  call.request.clear_forward_to();
+  call.request.set_acts_for(forwarded_user(context, call.caller));
+  const Errc if_unanswered =
+      net::changes_something(call.request) ? Errc::kUnknownOutcome : Errc::kUnavailable;
+  net::Call inner{.request = std::move(call.request),
+                  .payload = std::move(call.payload),
+                  .address = std::move(target),
+                  .retry = net::Retry::kNever};
+  inner.done = [node, if_unanswered,
+                back = std::make_shared<Respond>(std::move(respond))](net::CallResult result) {
+    if (result.error && !result.response.has_failure()) {
+      return (*back)(
+          failure(Error(result.maybe_processed ? if_unanswered : Errc::kNotLeader,
+                        fmt::format("forwarded by node {}: {}", node, result.error->message()))));
+    }
+    Answer answer{.response = std::move(result.response), .payload = {}};
+    if (!result.payload.empty()) answer.payload.push_back(std::move(result.payload));
+    (*back)(std::move(answer));
+  };
+  const std::int64_t left_us = call.deadline_monotonic_us - context.router.now().monotonic_us;
+  context.router.ask(std::move(inner), std::max<std::int64_t>(left_us, 1));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,20 @@
+#pragma once
+
+// Forwards requests for clients that cannot reach the node that must serve them, for example
+// through a tunnel to a single node (docs/design/0030-operations.md).
+
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server {
+
+// True if Request.forward_to names another address than that of this node.
+[[nodiscard]] bool is_for_another_node(const ServiceContext& context, const Call& call);
+
+// Sends the request once, in the caller's name, to the member at Request.forward_to, and responds
+// with its response. The caller's rights must have been checked; the other node checks them again.
+// Without a response the error is kNotLeader if the request was not sent. Otherwise it is
+// kUnknownOutcome for a change and kUnavailable for a read. May be called from any thread.
+void forward_request(const ServiceContext& context, Call call, Respond respond);
+
+}  // namespace lignum::server
