@@ -152,17 +152,24 @@ namespace {
 constexpr std::chrono::milliseconds kSettle{500};
 
 // The one thing that an operator wants to know.
-std::string verdict(const std::vector<NodeView>& nodes, int spare) {
+std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
+  const int spare = spare_nodes(groups);
   const std::string count = fmt::format("{} node{}", nodes.size(), nodes.size() == 1 ? "" : "s");
-  if (spare < 0) return count + ": too few of them answer, appends are refused";
+  if (spare < 0) {
+    return count + (std::ranges::any_of(groups, &GroupView::has_quorum)
+                        ? ": some groups have no quorum, and refuse appends"
+                        : ": too few of them answer, appends are refused");
+  }
   if (spare > 0) return fmt::format("{}: can lose {} of them", count, spare);
   const bool all_up = std::ranges::all_of(nodes, [](const auto& node) { return !!node.stat; });
   if (!all_up) return count + ": can lose no more; start those that do not answer";
-  if (nodes.size() > 2) {
+  const auto staying =
+      std::ranges::count_if(nodes, [](const auto& node) { return !node.member.draining; });
+  if (staying > 2) {
     return count + ": can lose none yet; wait until all have copied the records";
   }
   return fmt::format("{}: can lose none; start {} with 'logd --join HOST:PORT'", count,
-                     nodes.size() == 1 ? "two more" : "a third");
+                     staying == 1 ? "two more" : "a third");
 }
 
 std::string state_of(const NodeView& node, const std::vector<NodeView>& all) {
@@ -198,6 +205,7 @@ std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Group
 // Below the verdict.
 std::string remarks(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   std::string text;
+  for (const std::string& line : wait_reasons(nodes, groups)) text += line + "\n";
   for (const std::string& line : wrong_clocks(nodes)) {
     text += line + ": check the time service there (timedatectl)\n";
   }
@@ -230,7 +238,7 @@ ExitCode show_status(const Session& session, const std::vector<ClusterMember>& m
   if (format == ListFormat::kJson) {
     terminal.data(boost::json::serialize(json_cluster(nodes, groups)) + "\n");
   } else {
-    terminal.data(verdict(nodes, spare) + "\n" + remarks(nodes, groups) + "\n" +
+    terminal.data(verdict(nodes, groups) + "\n" + remarks(nodes, groups) + "\n" +
                   table_of(nodes, groups));
   }
   const bool all_led = std::ranges::all_of(

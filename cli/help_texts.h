@@ -265,7 +265,7 @@ inline constexpr const char* kNode = R"(
 Examples:
   logctl node log-level debug           # until the node restarts
   logctl node drain 2 --dry-run         # what would move
-  logctl node drain 2                   # waits until node 2 is empty
+  logctl node drain 2                   # waits until node 2 is empty; of two nodes, one remains
   logctl node remove 2                  # node 2 is stopped, or lost for ever)";
 
 inline constexpr const char* kBackup = R"(

@@ -165,6 +165,8 @@ namespace {
 constexpr std::chrono::milliseconds kPause{500};
 // Longer than an election timeout, after which a node counts as silent.
 constexpr std::chrono::seconds kSilence{3};
+// A drain that makes no progress for this long says what it waits for.
+constexpr std::chrono::seconds kExplainAfter{3};
 // New groups begin within a second or two. They exist in any case.
 constexpr std::chrono::seconds kStartWithin{15};
 
@@ -176,17 +178,19 @@ void print_moves(Terminal& terminal, const std::vector<ReplicaMove>& moves) {
 }
 
 // The number of groups that still need the node, as far as the nodes that answer say.
-std::size_t groups_left(const Session& session, const std::vector<ClusterMember>& members,
+std::size_t groups_left(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups,
                         NodeId node) {
   std::set<GroupId> left;
-  for (const NodeView& view : ask_all(members, session.global.access.client())) {
-    if (!view.stat) continue;
+  // Without a leader of group 0, the answers may be out of date.
+  if (groups.empty() || !groups.front().leader) left.insert(kMetaGroup);
+  for (const GroupView& group : groups) {
+    if (std::ranges::count(group.voter_nodes, node) > 0) left.insert(group.group);
+  }
+  for (const NodeView& view : nodes) {
+    if (!view.stat || view.member.node != node) continue;
+    // Its own replicas have to be deleted, too. It keeps that of group 0 as long as it is a member.
     for (const NodeGroupStat& group : view.stat->groups) {
-      const bool votes = std::ranges::find(group.voters, node) != group.voters.end();
-      // Its own replicas have to be deleted, too. It keeps that of group 0 as long as it is a
-      // member.
-      const bool holds = view.member.node == node && group.group != kMetaGroup;
-      if (holds || (group.role == "leader" && votes)) left.insert(group.group);
+      if (group.group != kMetaGroup) left.insert(group.group);
     }
   }
   return left.size();
@@ -203,23 +207,45 @@ Result<void> remove_when_silent(Session& session, NodeId node) {
   }
 }
 
+void tell_drained(Terminal& terminal, std::vector<ClusterMember> members, NodeId node) {
+  std::erase_if(members, [](const ClusterMember& member) { return member.draining; });
+  if (members.size() == 1) {
+    terminal.status(
+        fmt::format("node {} now has the only copy of the records", members.front().node.value()));
+  }
+  terminal.status(
+      fmt::format("node {0} is drained: stop it, then 'logctl node remove {0}'", node.value()));
+}
+
 Outcome wait_until_drained(Session& session, NodeId node) {
   std::optional<std::size_t> before;
+  std::set<std::string> told;
+  auto progress_at = std::chrono::steady_clock::now();
   while (!session.interrupted) {
     TRY_ASSIGN(members, session.client.members());
-    const std::size_t left = groups_left(session, members, node);
+    const std::vector<NodeView> nodes = ask_all(members, session.global.access.client());
+    const std::vector<GroupView> groups = groups_of(nodes);
+    const std::size_t left = groups_left(nodes, groups, node);
     if (left == 0) {
-      session.terminal.status(
-          fmt::format("node {0} is drained: stop it, then 'logctl node remove {0}'", node.value()));
+      tell_drained(session.terminal, std::move(members), node);
       return ExitCode::kOk;
     }
-    if (before != left) {
-      session.terminal.status(fmt::format("node {}: {} groups left to move", node.value(), left));
+    const auto now = std::chrono::steady_clock::now();
+    if (std::exchange(before, left) != left) {
+      session.terminal.status(fmt::format("node {}: {} group{} left to move", node.value(), left,
+                                          left == 1 ? "" : "s"));
+      progress_at = now;
+    } else if (now - progress_at >= kExplainAfter) {
+      for (const std::string& reason : wait_reasons(nodes, groups)) {
+        if (told.insert(reason).second) session.terminal.status(reason);
+      }
     }
-    before = left;
     pause_for(kPause);
   }
-  session.terminal.status("the replicas move on; 'logctl cluster status' shows how far they are");
+  session.terminal.status(
+      fmt::format("node {0} is not drained yet, and stays marked for it: 'logctl cluster status' "
+                  "shows what the drain waits for, 'logctl node undrain {0}' cancels it",
+                  node.value()));
   return ExitCode::kInterrupted;
 }
 

@@ -102,29 +102,12 @@ TimeUs wall_now() {
       .count();
 }
 
-constexpr std::chrono::hours kForever{24 * 36500};
-
 // An outage must not end the program that writes to the pipe, nor lose its lines.
 void wait_for_node(const AppendOptions& append, ClientOptions& options) {
   // Short, because append checks after each request whether it must give up.
   constexpr std::chrono::milliseconds kRequestTimeout{2000};
   options.append_deadline = append.deadline.value_or(kForever);
   options.wait_while_halted = !append.deadline;
-  options.connect_later = true;
-  options.request_timeout = std::min(options.request_timeout, kRequestTimeout);
-}
-
-// Without --once, an outage only delays the agent.
-void configure(const FollowOptions& follow, ClientOptions& options) {
-  // The files are the buffer.
-  constexpr std::size_t kBufferBytes = std::size_t{16} << 20;
-  constexpr std::chrono::milliseconds kRequestTimeout{2000};
-  options.compression = follow.compression;
-  options.buffer_bytes_max = kBufferBytes;
-  options.stop_at_failure = true;
-  if (follow.once) return;
-  options.append_deadline = kForever;
-  options.wait_while_halted = true;
   options.connect_later = true;
   options.request_timeout = std::min(options.request_timeout, kRequestTimeout);
 }
@@ -141,7 +124,7 @@ Result<std::unique_ptr<Client>> connect(const GlobalOptions& global, const Verb&
     options.linger = append->linger;
     options.compression = append->compression;
   }
-  if (const auto* follow = std::get_if<FollowOptions>(&verb)) configure(*follow, options);
+  if (const auto* follow = std::get_if<FollowOptions>(&verb)) configure_follow(*follow, options);
   if (const auto* bench = std::get_if<BenchAppendOptions>(&verb)) {
     options.compression = codec_name(bench->matrix.compression);
   }

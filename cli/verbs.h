@@ -3,6 +3,7 @@
 // The verbs of logctl that need a connected client.
 
 #include <atomic>
+#include <chrono>
 
 #include "cli/exit_code.h"
 #include "cli/options.h"
@@ -21,6 +22,12 @@ struct Session {
 };
 
 using Outcome = Result<ExitCode>;
+
+// The deadline of appends that wait until an outage ends.
+inline constexpr std::chrono::hours kForever{24 * 36500};
+
+// Sets the options of the client that run_follow() needs.
+void configure_follow(const FollowOptions& follow, ClientOptions& options);
 
 [[nodiscard]] Outcome run_append(Session& session, const AppendOptions& options);
 [[nodiscard]] Outcome run_follow(Session& session, const FollowOptions& options);

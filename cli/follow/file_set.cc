@@ -9,6 +9,7 @@
 #include <deque>
 #include <filesystem>
 #include <iterator>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -303,6 +304,37 @@ void FileSet::recall(std::vector<FileMark> marks) {
   paths_.clear();
   load(std::move(marks));
   static_cast<void>(look(now_ns_));
+}
+
+void FileSet::rewind(const std::unordered_map<std::string, std::uint64_t>& positions) {
+  const auto rewound = [&positions](FileMark mark) {
+    const auto found = positions.find(mark.name);
+    if (found != positions.end()) mark.position = found->second;
+    return mark;
+  };
+  for (auto& [path, at] : paths_) {
+    for (std::unique_ptr<FollowedFile>& file : at.files) {
+      auto again = std::make_unique<FollowedFile>(file->number(), rewound(file->mark()),
+                                                  file->take_file(), options_.input, options_.rule);
+      again->is_listed = file->is_listed;
+      open_.insert_or_assign(again->mark().id, again.get());
+      file = std::move(again);
+    }
+  }
+  std::vector<FileMark> closed;
+  for (const auto& [id, mark] : closed_) {
+    if (FileMark again = rewound(mark); again.position < mark.position)
+      closed.push_back(std::move(again));
+  }
+  for (FileMark& mark : closed) {
+    PathFiles& at = paths_[mark.path];
+    closed_.erase(mark.id);
+    reopen(std::move(mark));
+    // Rotated files are read before their successors.
+    std::ranges::sort(at.files, {}, [&at](const std::unique_ptr<FollowedFile>& file) {
+      return std::pair(file->mark().id == at.last, file->mark().written_ns);
+    });
+  }
 }
 
 void FileSet::skip_sent(const std::unordered_map<std::string, FilePosition>& sent) {

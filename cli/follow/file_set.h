@@ -97,6 +97,10 @@ class FileSet {
   // The same: continues behind the records that an earlier run has sent. The positions are by
   // FileMark::name.
   void skip_sent(const std::unordered_map<std::string, FilePosition>& sent);
+  // Reads the files again from these positions, by FileMark::name, and drops what was read but is
+  // not in records yet. Open files keep their descriptors, so deleted ones are read, too. An open
+  // file without an entry returns to where its reading began.
+  void rewind(const std::unordered_map<std::string, std::uint64_t>& positions);
   // Reports files of the last run that are gone before they were read to their ends. After
   // skip_sent().
   void tell_lost() const;

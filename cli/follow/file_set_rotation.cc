@@ -291,7 +291,8 @@ void FileSet::add_new(const std::string& path, std::size_t place, std::uint64_t 
                 .position = position,
                 .found_ns = now_ns_,
                 .seen_ns = seen_ns,
-                .written_ns = facts.written_ns};
+                .written_ns = facts.written_ns,
+                .start = position};
   if (has_room()) {
     add(place, std::move(mark), std::move(file));
   } else {

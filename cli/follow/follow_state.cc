@@ -89,7 +89,8 @@ json::object file_object(const FileMark& file) {
                          {"read_hash", file.prefix.hash},
                          {"found_ns", file.found_ns},
                          {"seen_ns", file.seen_ns},
-                         {"written_ns", file.written_ns}};
+                         {"written_ns", file.written_ns},
+                         {"start", file.start}};
   const bool has_head = file.trace.head.has_value();
   object["head_bytes"] = has_head ? std::min(file.trace.end, kHeadBytes) : 0;
   object["head_hash"] = file.trace.head.value_or(0);
@@ -127,14 +128,32 @@ FileMark mark_of(Members& file) {
           .position = file.number("position"),
           .found_ns = number_if_there("found_ns"),
           .seen_ns = file.number<std::int64_t>("seen_ns"),
-          .written_ns = file.number<std::int64_t>("written_ns")};
+          .written_ns = file.number<std::int64_t>("written_ns"),
+          .start = static_cast<std::uint64_t>(number_if_there("start"))};
 }
 
 json::object journal_object(const JournalMark& journal) {
   return {{"id", journal.id},
           {"position", journal.position},
           {"name", journal.name},
-          {"seen_ns", journal.seen_ns}};
+          {"seen_ns", journal.seen_ns},
+          {"start", journal.start}};
+}
+
+json::object anchor_object(const Anchor& anchor) {
+  return {{"cluster", anchor.cluster},
+          {"stream", anchor.stream},
+          {"shard", anchor.place.shard},
+          {"offset", anchor.place.offset},
+          {"time_us", anchor.time_us}};
+}
+
+Anchor anchor_of(Members& anchor) {
+  return {
+      .cluster = anchor.text("cluster"),
+      .stream = anchor.number("stream"),
+      .place = {.shard = anchor.number<std::uint32_t>("shard"), .offset = anchor.number("offset")},
+      .time_us = anchor.number<std::int64_t>("time_us")};
 }
 
 }  // namespace
@@ -154,6 +173,7 @@ std::string state_text(const FollowState& state) {
     json::array& journals = whole["journals"].emplace_array();
     for (const JournalMark& journal : state.journals) journals.push_back(journal_object(journal));
   }
+  if (state.anchor) whole["anchor"] = anchor_object(*state.anchor);
   return json::serialize(whole) + "\n";
 }
 
@@ -186,9 +206,15 @@ Result<FollowState> parse_state(std::string_view text) {
       state.journals.push_back({.name = journal.text("name"),
                                 .id = journal.text("id"),
                                 .position = journal.number("position"),
-                                .seen_ns = journal.number<std::int64_t>("seen_ns")});
+                                .seen_ns = journal.number<std::int64_t>("seen_ns"),
+                                .start = journal.number("start")});
       complete = complete && journal.whole();
     }
+  }
+  if (whole.has("anchor")) {
+    Members anchor(parsed.at("anchor"));
+    state.anchor = anchor_of(anchor);
+    complete = complete && anchor.whole();
   }
   if (!whole.whole() || !complete) return fail(Errc::kCorrupt, "a member is missing or wrong");
   return state;

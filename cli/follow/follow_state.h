@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,6 +28,8 @@ struct FileMark {
   std::int64_t found_ns = 0;
   std::int64_t seen_ns = 0;
   std::int64_t written_ns = 0;
+  // The content before this position was skipped (--from-end).
+  std::uint64_t start = 0;
 };
 
 // What it remembers of a file of the journal.
@@ -39,12 +42,24 @@ struct JournalMark {
   std::uint64_t position = 0;
   // The last time at which the file was there.
   std::int64_t seen_ns = 0;
+  // As FileMark::start.
+  std::uint64_t start = 1;
 };
 
 // A place in the log.
 struct LogPlace {
   std::uint32_t shard = 0;
   std::uint64_t offset = 0;
+};
+
+// An acknowledged record. While the log has it, it also has all that the positions count.
+struct Anchor {
+  // NodeStat::cluster_id, and the id of the stream.
+  std::string cluster;
+  std::uint64_t stream = 0;
+  LogPlace place;
+  // The append time, in microseconds since 1970.
+  std::int64_t time_us = 0;
 };
 
 // What `logctl follow` remembers between two runs.
@@ -58,6 +73,8 @@ struct FollowState {
   std::int64_t looked_ns = 0;
   // Why the file with the state could not be understood. Then only the log has the positions.
   std::string damage;
+  // The newest one. Empty before the first record.
+  std::optional<Anchor> anchor{};
 };
 
 [[nodiscard]] std::string state_text(const FollowState& state);

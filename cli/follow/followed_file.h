@@ -171,6 +171,8 @@ class FollowedFile {
   // True if the file was truncated, and `other` has a copy of what it had before.
   [[nodiscard]] bool is_saved_in(const LogFile& other) const;
   [[nodiscard]] const LogFile& file() const { return file_; }
+  // Gives up the descriptor. Only the destructor may follow.
+  [[nodiscard]] LogFile take_file() { return std::move(file_); }
   // Everything before it is in records.
   [[nodiscard]] std::uint64_t records_to() const { return record_begin_; }
   // The file is at its path at this time. The mark says so once read() finds its content unchanged.

@@ -28,6 +28,7 @@
 #include "cli/follow/followed_file.h"
 #include "cli/follow/journal_file.h"
 #include "cli/follow/journal_record.h"
+#include "cli/follow/log_file.h"
 #include "cli/options.h"
 #include "cli/record_lines.h"
 #include "net/client/client.h"
@@ -214,6 +215,7 @@ void JournalSet::add(const std::string& path, JournalHeader header) {
     journal->mark = {.name = header.id.substr(0, kIdDigits) + random_digits(),
                      .id = header.id,
                      .position = (skips_present_ ? header.last_number : 0) + 1};
+    journal->mark.start = journal->mark.position;
   }
   journal->mark.seen_ns = now_ns_;
   journal->number = next_number_++;
@@ -406,6 +408,13 @@ void JournalSet::recall(const std::unordered_map<std::string, FilePosition>& sen
       if (name.starts_with(id)) skip_sent({{journal->mark.name, place}});
     }
   }
+}
+
+std::int64_t JournalSet::written_ns(const std::string& name) const {
+  const auto found = std::ranges::find_if(
+      journals_, [&name](const auto& journal) { return journal->mark.name == name; });
+  const auto facts = found == journals_.end() ? std::nullopt : facts_of((*found)->path);
+  return facts ? facts->written_ns : 0;
 }
 
 std::vector<JournalMark> JournalSet::marks(const PositionOf& position_of) const {

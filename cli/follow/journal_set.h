@@ -59,6 +59,9 @@ class JournalSet {
   // The same if the marks of that run are lost: knows the files by the beginnings of their names.
   void recall(const std::unordered_map<std::string, FilePosition>& sent);
 
+  // When the file with this JournalMark::name was last written, as in FileFacts. 0 if it is gone.
+  [[nodiscard]] std::int64_t written_ns(const std::string& name) const;
+
   // How far the records of a file are in the log; empty if there were none.
   using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
   [[nodiscard]] std::vector<JournalMark> marks(const PositionOf& position_of) const;

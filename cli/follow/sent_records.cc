@@ -1,6 +1,7 @@
 #include "cli/follow/sent_records.h"
 
 #include <algorithm>
+#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -20,6 +21,7 @@
 #include "cli/follow/followed_file.h"
 #include "net/client/client.h"
 #include "net/reading/reverse_tail.h"
+#include "net/wire/succession.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -103,7 +105,89 @@ std::optional<FileMark> mark_in(const ReadRecord& record) {
                   .seen_ns = (record.append_time - kSlack) * kNsPerUs};
 }
 
+// The bytes of NodeStat::cluster_id.
+std::string cluster_bytes(std::string_view hex) {
+  std::string bytes;
+  for (; hex.size() >= 2; hex.remove_prefix(2)) {
+    unsigned char byte = 0;
+    std::from_chars(hex.data(), hex.data() + 2, byte, 16);
+    bytes.push_back(static_cast<char>(byte));
+  }
+  return bytes;
+}
+
+// True unless the offset of the anchor is missing, or holds a later record.
+Result<bool> has_record(Client& client, const std::string& stream, const Anchor& anchor) {
+  constexpr std::chrono::milliseconds kWait{100};
+  TRY_ASSIGN(tail, client.tail({.streams = {stream},
+                                .shard = ShardNumber(anchor.place.shard),
+                                .start = {.kind = TailStart::Kind::kOffset,
+                                          .offset = Offset(anchor.place.offset)},
+                                .skip_gaps = true}));
+  for (;;) {
+    TRY_ASSIGN(item, tail->next(kWait));
+    if (const auto* record = std::get_if<ReadRecord>(&item))
+      return record->append_time <= anchor.time_us;
+    if (const auto* gap = std::get_if<Gap>(&item)) return gap->reason == Errc::kTrimmed;
+    if (std::holds_alternative<Tail::End>(item)) return false;
+  }
+}
+
 }  // namespace
+
+Result<AnchorFate> check_anchor(Client& client, const StreamDescription& stream,
+                                const std::string& cluster, const Anchor& anchor) {
+  if (stream.id != StreamId(anchor.stream) || anchor.place.shard >= stream.shards.size()) {
+    // The backup may be older than the stream.
+    const bool restored = net::replaces(cluster_bytes(cluster), cluster_bytes(anchor.cluster));
+    return restored ? AnchorFate::kLost : AnchorFate::kOtherStream;
+  }
+  const auto present = has_record(client, stream.name, anchor);
+  if (present) return *present ? AnchorFate::kPresent : AnchorFate::kLost;
+  if (is_other_log(present.error())) return AnchorFate::kLost;
+  if (present.error().code() != Errc::kPermissionDenied) return std::unexpected(present.error());
+  // The offset exists, or no read would have been sent.
+  const bool is_last = stream.shards[anchor.place.shard].last_append == anchor.time_us;
+  return cluster == anchor.cluster || is_last ? AnchorFate::kPresent : AnchorFate::kLost;
+}
+
+std::uint64_t Survivors::resume_at(const std::string& name, const Progress& file) const {
+  constexpr std::int64_t kNsPerUs = 1000;
+  if (const auto found = sent.find(name); found != sent.end()) {
+    return std::min(file.position, found->second.position);
+  }
+  const bool sent_long_ago = file.active_ns / kNsPerUs < horizon_us;
+  return sent_long_ago ? file.position : std::min(file.position, file.start);
+}
+
+Result<Survivors> find_survivors(Client& client, const StreamDescription& stream,
+                                 const Anchor& lost, std::set<std::string> names) {
+  constexpr std::chrono::milliseconds kWait{100};
+  ReverseTail tail(client, {.streams = {stream.name}, .until = lost.time_us + 1, .skip_gaps = true},
+                   {}, stream.created);
+  Survivors found;
+  TimeUs oldest = 0;
+  std::size_t searched = 0;
+  while (searched < kSearchedMax && !names.empty()) {
+    TRY_ASSIGN(item, tail.next(kWait));
+    if (std::holds_alternative<Tail::End>(item)) break;
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    if (record == nullptr) continue;
+    if (searched++ == 0) {
+      found.newest = {.cluster = {},
+                      .stream = stream.id.value(),
+                      .place = {.shard = record->shard.value(), .offset = record->offset.value()},
+                      .time_us = record->append_time};
+    }
+    oldest = record->append_time;
+    const auto position = parse_file_position(field_of(*record, kPositionField));
+    if (position && names.erase(std::string(position->first)) > 0) note(*record, found.sent);
+  }
+  const bool trimmed = std::ranges::any_of(
+      stream.shards, [](const StreamDescription::Shard& shard) { return shard.start > Offset(0); });
+  if (trimmed || searched == kSearchedMax) found.horizon_us = oldest;
+  return found;
+}
 
 Result<LastPlaces> find_last_places(Client& client, LostAgent agent) {
   constexpr std::chrono::milliseconds kWait{100};

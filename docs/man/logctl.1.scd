@@ -324,7 +324,7 @@ same work without a log. *bench read* measures the reading of a stream.
 # CLUSTER
 
 *cluster status* [*-w*, *--watch*]
-	Asks every node for its state, and says how many of them may be lost. The exit status is 10 if a node
+	Asks every node for its state, and says how many of them may be lost and what they wait for. The exit status is 10 if a node
 	does not answer or a group has no leader. *--watch* shows it every second until Ctrl-C.
 *cluster watch*
 	Names the nodes that do not answer, then prints a line for each change, until Ctrl-C: a node joined, was removed, does not answer or answers
@@ -339,6 +339,7 @@ same work without a log. *bench read* measures the reading of a stream.
 *node drain* _NODE_ [*--dry-run*]
 	Moves the replicas of a node to other nodes, and waits until it has none. Then it can be stopped and
 	removed. _NODE_ is its number in *cluster status*. *--dry-run* only prints what would move.
+	Three other nodes must remain, or exactly one, which then has the only copy of the records.
 *node undrain* _NODE_
 	Lets a drained node have replicas again.
 *node remove* _NODE_

@@ -1,6 +1,7 @@
 #include "net/cluster/cluster_view.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <boost/json/array.hpp>
@@ -63,7 +64,10 @@ bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
 std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
   std::vector<GroupView> groups;
   for (const auto& [id, report] : best_reports(nodes)) {
-    GroupView group{.group = id, .starting = report->commit == Index(0)};
+    GroupView group{.group = id,
+                    .starting = report->commit == Index(0),
+                    .voter_nodes = report->voters,
+                    .learner_nodes = report->learners};
     for (const NodeView& node : nodes) {
       if (!node.stat || report->role != "leader") continue;
       const auto same = std::ranges::find(node.stat->groups, id, &NodeGroupStat::group);
@@ -86,6 +90,112 @@ int spare_nodes(const std::vector<GroupView>& groups) {
     spare = std::min(spare, static_cast<int>(group.answering) - static_cast<int>(majority));
   }
   return spare == std::numeric_limits<int>::max() ? -1 : spare;
+}
+
+namespace {
+
+const NodeView* find_node(const std::vector<NodeView>& nodes, NodeId id) {
+  const auto found =
+      std::ranges::find_if(nodes, [id](const NodeView& node) { return node.member.node == id; });
+  return found == nodes.end() ? nullptr : &*found;
+}
+
+std::string quorum_reason(const std::vector<NodeView>& nodes, const GroupView& group) {
+  std::vector<std::string> missing;
+  for (const NodeId voter : group.voter_nodes) {
+    if (can_vote(nodes, voter, group.group)) continue;
+    const NodeView* const node = find_node(nodes, voter);
+    const char* why = "was removed";
+    if (node != nullptr) why = node->stat ? "has no usable replica" : "does not answer";
+    missing.push_back(fmt::format("node {} {}", voter.value(), why));
+  }
+  return fmt::format(
+      "no quorum, because {}; if these replicas are gone for good, see "
+      "docs/operating/lost-quorum.md",
+      fmt::join(missing, " and "));
+}
+
+// Empty if the learner has caught up.
+std::string learner_reason(const NodeView& node, const NodeGroupStat& leader) {
+  // The nodes are asked one after the other, so a learner may always seem to lag a little.
+  constexpr std::uint64_t kLagMax = 1000;
+  const std::uint32_t id = node.member.node.value();
+  if (!node.stat) return fmt::format("waiting for node {}, which does not answer", id);
+  const auto own = std::ranges::find(node.stat->groups, leader.group, &NodeGroupStat::group);
+  if (own == node.stat->groups.end())
+    return fmt::format("waiting for node {} to create its replica", id);
+  if (!own->trouble.empty() || !own->damage.empty())
+    return fmt::format("waiting for node {}, which cannot store the log", id);
+  if (own->applied == Index(0) && own->received == Index(0))
+    return fmt::format("waiting for node {}, which has received nothing from the leader yet", id);
+  return own->applied + kLagMax < leader.commit ? fmt::format("copying the log to node {}", id)
+                                                : "";
+}
+
+std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const GroupView& group,
+                                       const NodeGroupStat& report) {
+  if (group.starting) return {};
+  if (!group.has_quorum()) return {quorum_reason(nodes, group)};
+  if (!group.leader)
+    return {
+        "no leader yet, although a majority answers; if this lasts, check the network between the "
+        "nodes"};
+  std::vector<std::string> reasons;
+  // Every node without a vote is a learner of group 0.
+  const bool copies = group.group != kMetaGroup && !group.learner_nodes.empty();
+  for (const NodeId learner : copies ? group.learner_nodes : std::vector<NodeId>()) {
+    if (const NodeView* const node = find_node(nodes, learner))
+      reasons.push_back(learner_reason(*node, report));
+  }
+  for (const NodeId voter : copies ? std::vector<NodeId>() : group.voter_nodes) {
+    const NodeView* const node = find_node(nodes, voter);
+    if (node != nullptr && !node->member.draining) continue;
+    reasons.push_back(
+        fmt::format("node {} {}, but keeps its vote until a node that answers can take over",
+                    voter.value(), node == nullptr ? "was removed" : "is draining"));
+  }
+  std::erase(reasons, "");
+  return reasons;
+}
+
+// Empty if the node has no problem.
+std::string node_reason(const NodeView& node) {
+  const std::uint32_t id = node.member.node.value();
+  if (!node.stat)
+    return fmt::format("node {} does not answer: {}", id, node.stat.error().message());
+  if (node.stat->disk_full) {
+    return fmt::format(
+        "node {}: the disk is full, and the groups that it leads refuse appends; trim or delete "
+        "streams, or make room",
+        id);
+  }
+  for (const NodeGroupStat& group : node.stat->groups) {
+    const std::string& why = group.damage.empty() ? group.trouble : group.damage;
+    if (!why.empty()) return fmt::format("node {}, group {}: {}", id, group.group.value(), why);
+  }
+  return {};
+}
+
+}  // namespace
+
+std::vector<std::string> wait_reasons(const std::vector<NodeView>& nodes,
+                                      const std::vector<GroupView>& groups) {
+  std::vector<std::string> lines;
+  for (const NodeView& node : nodes) {
+    if (std::string line = node_reason(node); !line.empty()) lines.push_back(std::move(line));
+  }
+  const auto reports = best_reports(nodes);
+  std::map<std::string, std::vector<std::uint32_t>> by_reason;
+  for (const GroupView& group : groups) {
+    for (const std::string& reason : group_reasons(nodes, group, *reports.at(group.group))) {
+      by_reason[reason].push_back(group.group.value());
+    }
+  }
+  for (const auto& [reason, ids] : by_reason) {
+    lines.push_back(
+        fmt::format("group{} {}: {}", ids.size() == 1 ? "" : "s", fmt::join(ids, ", "), reason));
+  }
+  return lines;
 }
 
 std::vector<std::string> wrong_clocks(const std::vector<NodeView>& nodes) {
@@ -235,11 +345,7 @@ ClientOptions options_for(std::vector<std::string> endpoints, const ClientOption
           .request_timeout = kAnswerWithin};
 }
 
-}  // namespace
-
-Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions& access) {
-  if (member.address.empty()) return fail(Errc::kUnavailable, "it has not been heard of yet");
-  ClientOptions options = options_for({member.address}, access);
+Result<MemberClient> ask_member(const ClusterMember& member, ClientOptions options) {
   options.only_endpoints = true;
   TRY_ASSIGN(client, Client::connect(std::move(options)));
   TRY_ASSIGN(stat, client->stat());
@@ -249,6 +355,21 @@ Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions
   return MemberClient{.client = std::move(client), .stat = std::move(stat)};
 }
 
+}  // namespace
+
+Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions& access) {
+  if (member.address.empty()) return fail(Errc::kUnavailable, "it has not been heard of yet");
+  auto direct = ask_member(member, options_for({member.address}, access));
+  if (direct) return direct;
+  ClientOptions relayed = options_for(access.endpoints, access);
+  relayed.forward_to = member.address;
+  // Where another node has answered, the address may be that of a tunnel to it.
+  if (direct.error().code() != Errc::kNotFound) std::erase(relayed.endpoints, member.address);
+  if (relayed.endpoints.empty()) return direct;
+  auto forwarded = ask_member(member, std::move(relayed));
+  return forwarded ? std::move(forwarded) : std::move(direct);
+}
+
 Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>& members,
                                                const ClientOptions& access,
                                                std::chrono::milliseconds request_timeout) {
@@ -256,6 +377,8 @@ Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>&
   for (const ClusterMember& member : members) {
     if (!member.address.empty()) endpoints.push_back(member.address);
   }
+  // Through a tunnel, only these can be reached.
+  endpoints.insert(endpoints.end(), access.endpoints.begin(), access.endpoints.end());
   ClientOptions options = options_for(std::move(endpoints), access);
   options.request_timeout = request_timeout;
   return Client::connect(std::move(options));
@@ -340,6 +463,8 @@ json::object json_cluster(const std::vector<NodeView>& nodes,
   out["can_lose"] = spare_nodes(groups);
   if (const NodeBackupStat* const backup = newest_backup(nodes))
     out["backup"] = json_backup(*backup);
+  json::array& waits = out["waits"].emplace_array();
+  for (const std::string& line : wait_reasons(nodes, groups)) waits.emplace_back(line);
   out["nodes"] = std::move(rows);
   out["groups"] = std::move(group_rows);
   return out;

@@ -33,6 +33,11 @@ struct GroupView {
   // Voters, and those of them that answer and have the group's log.
   std::uint32_t voters = 0;
   std::uint32_t answering = 0;
+  // The nodes of its voters and of its learners.
+  std::vector<NodeId> voter_nodes{};
+  std::vector<NodeId> learner_nodes{};
+
+  [[nodiscard]] bool has_quorum() const { return answering > voters / 2; }
 };
 
 // Each group as its leader describes it; without a leader, as the node with the longest log does.
@@ -48,6 +53,12 @@ struct GroupView {
 // How many more nodes may be lost before a group can take no appends. Negative if a group cannot.
 // Groups that are starting do not count.
 [[nodiscard]] int spare_nodes(const std::vector<GroupView>& groups);
+
+// Says what nodes and groups wait for, or why they are stuck: one line for each node with a
+// problem, then one for each set of groups with the same cause, such as "groups 2, 5: waiting for
+// node 3, which does not answer". Empty if nothing waits.
+[[nodiscard]] std::vector<std::string> wait_reasons(const std::vector<NodeView>& nodes,
+                                                    const std::vector<GroupView>& groups);
 
 // Describes each node whose clock is off by a second or more: "the clock of node 2 is 1h ahead of
 // those of the other nodes". Of two nodes nobody knows which one is wrong, so one line is for both.
@@ -82,10 +93,12 @@ struct MemberClient {
   NodeStat stat;
 };
 
-// `access` is what a client of the cluster has: name, login, token and insecure are taken from it.
+// `access` is what a client of the cluster has: endpoints, name, login, token and insecure are
+// taken from it.
 
-// Connects to a node and asks for its state; blocks for a few seconds at most. The error says why
-// there is no answer; it is kNotFound if another node answers at the address.
+// Connects to a node and asks for its state. If its address leads nowhere from here, the endpoints
+// of `access` forward the requests. Blocks for a few seconds at most. The error says why there is
+// no answer; it is kNotFound if another node answers at the address.
 [[nodiscard]] Result<MemberClient> connect_to(const ClusterMember& member,
                                               const ClientOptions& access);
 

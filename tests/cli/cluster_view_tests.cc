@@ -98,6 +98,30 @@ TEST(ClusterView, ADrainedNodeHoldsNoGroup) {
   EXPECT_EQ(groups_held(silent(2)), 0U);
 }
 
+TEST(ClusterView, WaitsNameTheNodeThatTheyDependOn) {
+  const auto waits = [](const std::vector<NodeView>& nodes) {
+    return wait_reasons(nodes, groups_of(nodes));
+  };
+  using Lines = std::vector<std::string>;
+  NodeGroupStat moving = group(1, "leader", {1});
+  EXPECT_EQ(waits({node(1, {moving})}), Lines());
+  moving.learners = {NodeId(2)};
+  EXPECT_EQ(waits({node(1, {moving}), silent(2)}),
+            (Lines{"node 2 does not answer: refused",
+                   "group 1: waiting for node 2, which does not answer"}));
+  EXPECT_EQ(waits({node(1, {moving}), node(2, {})}),
+            Lines{"group 1: waiting for node 2 to create its replica"});
+  EXPECT_EQ(waits({node(1, {moving}), node(2, {group(1, "follower", {1})})}), Lines());
+  moving.commit = Index(5000);
+  EXPECT_EQ(waits({node(1, {moving}), node(2, {group(1, "follower", {1})})}),
+            Lines{"group 1: copying the log to node 2"});
+  const Lines stuck = waits(
+      {node(1, {group(0, "follower", {1, 2, 3}), group(1, "follower", {1, 2, 3})}), silent(2)});
+  EXPECT_TRUE(stuck.back().starts_with(
+      "groups 0, 1: no quorum, because node 2 does not answer and node 3 was removed"))
+      << stuck.back();
+}
+
 TEST(ClusterView, WrongClocksAreNamed) {
   std::vector<NodeView> nodes = {node(1, {}), node(2, {}), node(3, {}), silent(4)};
   nodes[0].stat->clock_ahead = std::chrono::milliseconds(3);

@@ -108,6 +108,11 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 180)
     endforeach()
+    foreach(test Membership Tunnel FollowAfterLoss)
+      add_test(NAME operations_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/operations_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(operations_${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 300)
+    endforeach()
   endif()
 
   add_test(NAME demo COMMAND ${PROJECT_SOURCE_DIR}/tests/cluster/demo.sh
