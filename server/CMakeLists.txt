@@ -80,6 +80,7 @@ lignum_library(lignum_group
 lignum_library(lignum_search
   SOURCES
     search/column_counter.cc
+    search/field_columns.cc
     search/judges.cc
     search/sieve.cc
   PUBLIC lignum_log lignum_query Boost::headers)
@@ -130,6 +131,7 @@ lignum_library(lignum_kafka
 lignum_library(lignum_http_formats
   SOURCES
     http/formats/json_body.cc
+    http/formats/logql_address.cc
     http/formats/logql_scanner.cc
     http/formats/loki_labels.cc
     http/formats/otlp_logs.cc
@@ -138,10 +140,13 @@ lignum_library(lignum_http_formats
     http/formats/encodings.cc
   APART
     http/formats/logql.cc
+    http/formats/logql_evaluation.cc
     http/formats/logql_filter.cc
     http/formats/logql_lines.cc
     http/formats/logql_parsers.cc
+    http/formats/logql_samples.cc
     http/formats/logql_stages.cc
+    http/formats/logql_template.cc
     http/formats/loki_push.cc
     http/formats/loki_replies.cc
     http/formats/otlp_value.cc

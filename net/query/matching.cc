@@ -22,6 +22,7 @@
 #include "net/client/record_fields.h"
 #include "net/query/condition.h"
 #include "net/query/json_text.h"
+#include "net/query/labels.h"
 #include "net/query/logfmt.h"
 #include "net/records/text_line.h"
 #include "raft/base/payload.h"
@@ -60,6 +61,15 @@ std::string text_of(const json::value& value) {
   // Boost writes 1.5 as 1.5E0.
   if (const double* number = value.if_double()) return fmt::format("{}", *number);
   return json::serialize(value);
+}
+
+// `name` begins with kLabelPrefix.
+bool label_holds(const ReadRecord& record, std::string_view name, const Judge& judge) {
+  name.remove_prefix(kLabelPrefix.size());
+  const auto field = std::ranges::find_if(record.fields, [name](const FieldView& each) {
+    return each.name.size() + 1 >= name.size() && label_name(each.name) == name;
+  });
+  return field != record.fields.end() && judge(field->value);
 }
 
 bool holds_below(const json::value& value, std::string_view path, const Judge& judge) {
@@ -142,6 +152,8 @@ class Evaluation {
 
   // True if the judge says so for one of the values that `name` stands for.
   bool any_value(std::string_view name, const Judge& judge) {
+    if (name == kLineName) return judge(characters(record_.value));
+    if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, judge);
     if ((name == "msg" || name == "message") && judge(characters(record_.value))) return true;
     if (name == "key" && record_.key && judge(characters(*record_.key))) return true;
     for (const FieldView& field : record_.fields) {
@@ -264,6 +276,7 @@ void each_value(const ReadRecord& record, const ValueVisitor& visit) {
 }
 
 bool is_listed(std::string_view name) {
+  if (name == kLineName || name.starts_with(kLabelPrefix)) return false;
   return !name.empty() && !name.ends_with('.') && name != "msg" && name != "message";
 }
 

@@ -31,7 +31,7 @@ using ValueVisitor = std::function<void(std::string_view name, std::string_view 
 void each_value(const ReadRecord& record, const ValueVisitor& visit);
 // True if each_value() gives this name exactly the values that it stands for in a query, and these
 // alone decide whether a record that has one matches. False for the message, for the empty name,
-// and for names that end with a dot.
+// for names that end with a dot, and for those of labels.h.
 [[nodiscard]] bool is_listed(std::string_view name);
 
 }  // namespace lignum::query

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "net/query/condition.h"
+#include "net/query/labels.h"
 #include "net/query/unicode.h"
 #include "raft/base/payload.h"
 
@@ -61,6 +62,7 @@ bool Prefilter::may_match(const Node& node, std::string_view some) {
       if (!piece.empty()) return has_piece(piece, some);
       return node.condition.may_hold_in(some) || some.contains("\x1b[");
     case Node::Kind::kField:
+      if (node.name == kLineName && !node.written) return node.condition.may_hold_in(some);
       // A pair that is written in the text has the same value, and so the same piece.
       return may_be_a_number(piece) || has_piece(piece, some);
     case Node::Kind::kNot:

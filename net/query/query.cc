@@ -10,6 +10,7 @@
 
 #include "net/client/client.h"
 #include "net/query/condition.h"
+#include "net/query/labels.h"
 #include "net/query/matching.h"
 #include "net/query/parser.h"
 #include "net/query/words.h"
@@ -94,7 +95,7 @@ bool begins_like_a_time(std::string_view text) {
 void collect_fields(const Node& node, bool excluded, std::vector<AskedField>& fields) {
   const bool may_be_missing = excluded && node.condition.is_anything();
   const bool is_field = node.kind == Node::Kind::kField && node.name != "msg" &&
-                        node.name != "message" && node.name != "key";
+                        node.name != "message" && node.name != "key" && node.name != kLineName;
   if (is_field && !may_be_missing) {
     fields.push_back(
         {.name = node.name, .value = node.value, .excluded = excluded, .equality = node.equality});

@@ -21,6 +21,7 @@
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/formats/logql.h"
+#include "server/http/formats/logql_metric.h"
 #include "server/http/formats/loki_replies.h"
 #include "server/http/loki_metric.h"
 #include "server/http/loki_range.h"
@@ -67,6 +68,7 @@ Result<std::string> compute(const Backend& backend, Exchange& exchange, const Lo
   TRY_ASSIGN(step, step_of(exchange.request(), range));
   if (instant) range.start = range.end;
   TRY_ASSIGN(series, loki_metric(backend, exchange, query, range, step, warnings));
+  if (instant && query.metric->scalar()) return loki_scalar(series.front().points.front());
   return instant ? loki_vector(series) : loki_matrix(series);
 }
 
@@ -76,10 +78,6 @@ Result<std::string> answer(const Backend& backend, Exchange& exchange,
   TRY(take_form(request));
   TRY_ASSIGN(query, loki_query(backend.client, request.parameter("query").value_or("")));
   TRY_ASSIGN(range, loki_range(request));
-  if (query.constant) {
-    const LokiPoint point{.time = range.end / 1000, .value = *query.constant};
-    return loki_vector(std::vector<LokiSeries>{{.labels = {}, .points = {point}}});
-  }
   if (query.metric) return compute(backend, exchange, query, range, warnings);
   constexpr std::uint64_t kLimit = 100;
   TRY_ASSIGN(limit, request.number("limit"));

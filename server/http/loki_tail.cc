@@ -93,7 +93,7 @@ void send_lines(WebSocket& socket, Tail& tail, const LokiQuery& query, LabelStyl
 Replied follow_loki_lines(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY_ASSIGN(query, loki_query(backend.client, request.parameter("query").value_or("")));
-  if (query.metric || query.constant) {
+  if (query.metric) {
     return fail(Errc::kInvalidArgument, "only lines can be followed, not numbers");
   }
   TRY_ASSIGN(range, loki_range(request));

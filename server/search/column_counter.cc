@@ -36,9 +36,9 @@ void ColumnCounter::load_columns() {
     for (const std::string& value : column->values) longest = std::max(longest, value.size());
     value_bytes_max_ += longest;
   };
-  if (!by_.field.empty()) add(kFirstField, field_column(finder_, by_.field));
-  if (!by_.second_field.empty()) add(kSecondField, field_column(finder_, by_.second_field));
-  if (!by_.of.empty()) add(kNumber, field_column(finder_, by_.of));
+  if (!by_.field.empty()) add(kFirstField, fields_.find(by_.field));
+  if (!by_.second_field.empty()) add(kSecondField, fields_.find(by_.second_field));
+  if (!by_.of.empty()) add(kNumber, fields_.find(by_.of));
   if (by_.level) add(kLevel, level_column(finder_));
   if (key_bits_ <= kDenseBitsMax) dense_.resize(std::size_t{1} << key_bits_);
   if (level_mask_ == kLevelMaskAll) return;

@@ -12,6 +12,7 @@
 #include "net/client/client.h"
 #include "net/query/query.h"
 #include "raft/base/types.h"
+#include "server/search/field_columns.h"
 #include "storage/finder/finder.h"
 
 namespace lignum::server {
@@ -24,7 +25,7 @@ class ColumnCounter {
  public:
   // Only records with a level in `level_mask` are counted.
   ColumnCounter(storage::Finder& finder, const CountBy& by, std::uint32_t level_mask)
-      : finder_(finder), by_(by), level_mask_(level_mask) {}
+      : finder_(finder), fields_(finder), by_(by), level_mask_(level_mask) {}
 
   // Prepares to count the records of the batch from number `from` on, each if its share is "all".
   // Returns false if the finder does not know enough about one of them. Counts nothing yet.
@@ -67,6 +68,7 @@ class ColumnCounter {
   void note_names(Counts& counts);
 
   storage::Finder& finder_;
+  FieldColumns fields_;
   const CountBy& by_;
   const std::uint32_t level_mask_;
 

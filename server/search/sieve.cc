@@ -92,10 +92,6 @@ bool describe_batch(const Entry& batch, storage::FinderWriter& writer) {
   }
 }
 
-const FinderColumn* field_column(storage::Finder& finder, std::string_view name) {
-  return query::is_listed(name) ? finder.column(name) : nullptr;
-}
-
 const FinderColumn* level_column(storage::Finder& finder) { return finder.column(kLevelColumn); }
 
 std::optional<Level> level_of_code(const FinderColumn& levels, std::uint16_t code) {
@@ -195,7 +191,7 @@ void Sieve::judge_times(const Node& node, Shares out) {
 
 Sieve::Leaf Sieve::make_leaf(const Node& node) {
   const bool of_levels = node.kind == Node::Kind::kLevels;
-  Leaf leaf{.column = of_levels ? level_column(finder_) : field_column(finder_, node.name),
+  Leaf leaf{.column = of_levels ? level_column(finder_) : fields_.find(node.name),
             .by_code = std::vector(FinderColumn::kFirst, Share::kUnknown)};
   if (leaf.column == nullptr) return leaf;
   for (const std::string& value : leaf.column->values) {

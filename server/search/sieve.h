@@ -16,6 +16,7 @@
 #include "net/query/query.h"
 #include "net/query/words.h"
 #include "raft/entry.h"
+#include "server/search/field_columns.h"
 #include "storage/finder/finder.h"
 #include "storage/finder/finder_writer.h"
 #include "storage/format/level.h"
@@ -31,10 +32,6 @@ namespace lignum::server {
 // that it can ask for, and the two columns below. Any thread.
 [[nodiscard]] bool describe_batch(const Entry& batch, storage::FinderWriter& writer);
 
-// The column of a field, named as in a query. Null if the finder does not know its values.
-[[nodiscard]] const storage::FinderColumn* field_column(storage::Finder& finder,
-                                                        std::string_view name);
-
 // The column with the level of each record. Null if unknown.
 [[nodiscard]] const storage::FinderColumn* level_column(storage::Finder& finder);
 [[nodiscard]] std::optional<Level> level_of_code(const storage::FinderColumn& levels,
@@ -49,7 +46,8 @@ namespace lignum::server {
 class Sieve final : private query::WordFacts {
  public:
   // The finder has a summary.
-  Sieve(const query::Query& query, storage::Finder& finder) : query_(query), finder_(finder) {}
+  Sieve(const query::Query& query, storage::Finder& finder)
+      : query_(query), finder_(finder), fields_(finder) {}
 
   // False if no record matches that the finder has seen. Reads only the pages of the words.
   [[nodiscard]] bool may_match();
@@ -79,6 +77,7 @@ class Sieve final : private query::WordFacts {
 
   const query::Query& query_;
   storage::Finder& finder_;
+  FieldColumns fields_;
   // The batch that is being judged.
   storage::FinderBatch batch_;
   std::uint32_t levels_ = 0;

@@ -1,6 +1,7 @@
 // LogQL: any text is taken or refused. What is taken is a query of Lignum, and its stages run for
 // any line.
 
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -8,6 +9,9 @@
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "server/http/formats/logql.h"
+#include "server/http/formats/logql_evaluation.h"
+#include "server/http/formats/logql_metric.h"
+#include "server/http/formats/logql_samples.h"
 #include "server/http/formats/logql_stages.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -17,7 +21,17 @@ void fuzz_one(Bytes bytes) {
   const auto found = server::http::read_logql(text_of(bytes));
   if (!found) return;
   CHECK(query::Query::parse(found->query));
-  CHECK(!found->metric || found->metric->range.count() > 0);
+  if (found->metric) {
+    const auto source = [](const server::http::RangeAggregation& aggregation,
+                           server::http::RangeSamples& samples) {
+      CHECK(aggregation.source.range > 0);
+      CHECK(query::Query::parse(aggregation.source.lines.query));
+      constexpr std::string_view kLine = "a=1 b=2s";
+      return samples.add(aggregation.source.lines,
+                         {.stream = "app", .value = std::as_bytes(std::span(kLine))});
+    };
+    static_cast<void>(server::http::evaluate_metric(*found->metric, {.end = 2}, source));
+  }
   // A name that is asked for is also selected, unless another condition excludes it.
   const bool only_one = found->stream_conditions.size() == 1 && found->streams.size() == 1;
   const bool is_name = only_one && found->streams[0].find_first_of("*?[\\") == std::string::npos;

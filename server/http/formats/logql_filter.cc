@@ -8,45 +8,110 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
-#include <functional>
+#include <iterator>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "net/query/labels.h"
 #include "net/query/query.h"
 #include "raft/base/error.h"
+#include "server/http/formats/logql_address.h"
+#include "server/http/formats/logql_parsers.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/loki_labels.h"
-#include "storage/format/level.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server::http {
 
 namespace {
 
-std::string joined(const std::vector<std::string>& parts, std::string_view none) {
-  if (parts.empty()) return std::string(none);
-  if (parts.size() == 1) return parts.front();
-  return fmt::format("({})", fmt::join(parts, " OR "));
+using Kind = LabelFilter::Kind;
+
+re2::StringPiece piece(std::string_view text) { return {text.data(), text.size()}; }
+
+// ---------------------------------------------------------------- conditions for the nodes
+
+Pushdown exactly(std::string condition) {
+  return {.condition = std::move(condition), .exact = true};
 }
 
-std::string literal(std::string_view text) {
-  return re2::RE2::QuoteMeta(re2::StringPiece(text.data(), text.size()));
+Pushdown never() { return exactly("(level:* AND -level:*)"); }
+
+// The opposite of a superset is of no use.
+Pushdown negated(const Pushdown& part) {
+  if (!part.exact) return {};
+  return part.condition.empty() ? never() : exactly(fmt::format("(NOT {})", part.condition));
 }
 
-// Patterns of Loki tell capital from small letters. A pattern of a query does not by itself.
-std::string exact_case(std::string_view pattern) { return fmt::format("(?-i:{})", pattern); }
-std::string whole(std::string_view pattern) { return fmt::format("(?s-i:^(?:{})$)", pattern); }
-
-bool matches_whole(std::string_view text, const re2::RE2& pattern) {
-  return re2::RE2::FullMatch(re2::StringPiece(text.data(), text.size()), pattern);
+// `kind` is kAll or kAny.
+Pushdown joined(Kind kind, std::span<const Pushdown> parts) {
+  if (parts.empty() && kind == Kind::kAny) return never();
+  const bool exact = std::ranges::all_of(parts, &Pushdown::exact);
+  std::vector<std::string_view> conditions;
+  for (const Pushdown& part : parts) {
+    if (!part.condition.empty()) {
+      conditions.emplace_back(part.condition);
+    } else if (kind == Kind::kAny) {
+      return {.exact = exact};
+    }
+  }
+  const std::string text =
+      fmt::format("{}", fmt::join(conditions, kind == Kind::kAll ? " AND " : " OR "));
+  return {.condition = conditions.size() > 1 ? '(' + text + ')' : text, .exact = exact};
 }
 
-// ---------------------------------------------------------------- levels
+// A pattern of a query ignores case unless it says otherwise; one of Loki does not.
+Pushdown matches_regex(std::string_view name, std::string_view expression) {
+  return exactly(query::quoted(name) + "=~" + query::quoted(fmt::format("(?-i){}", expression)));
+}
 
-bool is_level(std::string_view label) { return label == "level" || label == "detected_level"; }
+Pushdown line_contains(std::string_view text) {
+  if (text.empty()) return exactly("");
+  if (!is_utf8(text)) return {};
+  return matches_regex(query::kLineName, re2::RE2::QuoteMeta(piece(text)));
+}
+
+// ---------------------------------------------------------------- line filters
+
+// The first occurrence of each literal counts, and each <_> stands for at least one byte.
+bool is_like(std::string_view line, std::span<const std::string> literals) {
+  if (line.empty()) return literals.size() == 1 && literals.front().empty();
+  for (std::size_t i = 0; i < literals.size(); ++i) {
+    if (literals[i].empty()) continue;
+    const std::size_t at = line.find(literals[i]);
+    if (at == std::string_view::npos || (at == 0 && i > 0)) return false;
+    line.remove_prefix(at + literals[i].size());
+  }
+  const bool ends_with_placeholder = literals.size() > 1 && literals.back().empty();
+  return line.empty() != ends_with_placeholder;
+}
+
+Result<std::vector<std::string>> read_literals(LogqlScanner& in, std::string_view pattern) {
+  auto parts = split_pattern(pattern);
+  if (!parts) return in.refuse(parts.error().message());
+  std::vector<std::string> literals;
+  for (PatternPart& part : *parts) {
+    if (part.finds_label()) return in.refuse("a pattern filter has only <_>, no named captures");
+    literals.push_back(std::move(part.text));
+  }
+  return literals;
+}
+
+// What follows the word `ip`.
+Result<AddressRange> read_addresses(LogqlScanner& in) {
+  const auto text = in.take("(") ? in.take_string() : std::nullopt;
+  const auto range = text ? AddressRange::parse(*text) : std::nullopt;
+  if (range && in.take(")")) return *range;
+  return in.refuse(
+      R"(ip() takes an address, a range or a network, as in ip("10.0.0.1-10.0.0.9") or ip("10.0.0.0/8"))");
+}
+
+// ---------------------------------------------------------------- label filters
 
 // A range of levels, and how loggers and Grafana write it. The first spelling is level_name().
 using Spellings = std::array<std::string_view, 3>;
@@ -60,170 +125,81 @@ constexpr std::array<Spellings, 9> kLevels = {{{"trace", "trace", "trace"},
                                                {"alert", "alert", "alert"},
                                                {"fatal", "emerg", "panic"}}};
 
-using Chooses = std::function<bool(std::string_view name)>;
+// These three take a matcher, and ignore the '!' of its comparison.
+bool names(const LabelFilter& filter, std::string_view value) {
+  if (filter.kind == Kind::kText) return value == filter.text;
+  // RE2's dot does not match bytes that are not UTF-8.
+  if (filter.text == ".*" || filter.text == ".+") return filter.text == ".*" || !value.empty();
+  return re2::RE2::FullMatch(piece(value), *filter.pattern);
+}
 
-// The levels with a spelling that is chosen, in small or in capital letters.
-std::string levels_where(std::string_view label, const Chooses& chooses) {
-  const auto chosen = [&](const Spellings& spellings) {
-    return std::ranges::any_of(spellings, [&](std::string_view spelling) {
-      std::string capitals(spelling);
-      for (char& c : capitals) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
-      return chooses(spelling) || chooses(capitals);
-    });
-  };
-  std::vector<std::string> parts;
+// A record does not store how its level was spelled, so every spelling matches.
+bool names_level(const LabelFilter& filter, const Spellings& level) {
+  return std::ranges::any_of(level, [&](std::string_view spelling) {
+    std::string capitals(spelling);
+    for (char& c : capitals) c = static_cast<char>(c - 'a' + 'A');
+    return names(filter, spelling) || names(filter, capitals);
+  });
+}
+
+bool names_label(const LabelFilter& filter, const LokiLabel* label) {
+  if (label == nullptr) return names(filter, "");
+  if (is_level_label(label->name) && label->origin == LokiLabel::Origin::kRecord) {
+    for (const Spellings& level : kLevels) {
+      if (level.front() == label->value) return names_level(filter, level);
+    }
+  }
+  return names(filter, label->value);
+}
+
+Pushdown level_pushdown(const LabelFilter& filter) {
+  std::vector<Pushdown> parts;
   for (const Spellings& level : kLevels) {
-    if (chosen(level)) parts.push_back(fmt::format("level:{}", level.front()));
+    if (names_level(filter, level)) parts.push_back(exactly(fmt::format("level:{}", level[0])));
   }
   // Like Loki: a record without a level has no label `level`, but always a detected_level.
-  if (chooses(label == "level" ? "" : kUnknownLevel)) parts.emplace_back("-level:*");
-  return parts.size() == kLevels.size() + 1 ? std::string(kAlways) : joined(parts, kNever);
-}
-
-// ---------------------------------------------------------------- fields
-
-// The fields that a label may stand for, in quotes: a_b_c, a.b_c and a.b.c.
-std::vector<std::string> fields_of(std::string_view label) {
-  // Loki, and the replies to Grafana, call a field like this if its name is taken.
-  constexpr std::string_view kTaken = "_extracted";
-  if (label.size() > kTaken.size() && label.ends_with(kTaken)) {
-    label.remove_suffix(kTaken.size());
+  if (names(filter, filter.label == "level" ? "" : kUnknownLevel)) {
+    parts.push_back(negated(exactly("level:*")));
   }
-  std::string name(label);
-  // A record has no field "level".
-  if (name == kLevelHeader) name += '_';
-  std::vector<std::string> names = {query::quoted(name)};
-  // Such as __error__, which only Loki itself sets.
-  if (name.starts_with("__")) return names;
-  constexpr std::size_t kNamesMax = 5;
-  std::size_t at = name.find('_', 1);
-  while (at != std::string::npos && at + 1 < name.size() && names.size() < kNamesMax) {
-    name[at] = '.';
-    names.push_back(query::quoted(name));
-    at = name.find('_', at + 1);
+  return parts.size() == kLevels.size() + 1 ? exactly("") : joined(Kind::kAny, parts);
+}
+
+Pushdown matcher_pushdown(const LabelFilter& filter) {
+  if (is_level_label(filter.label)) return level_pushdown(filter);
+  const bool is_pattern = filter.kind == Kind::kPattern;
+  if (is_pattern && filter.text == ".*") return exactly("");
+  const auto field = field_of_label(filter.label);
+  if (!field || !is_utf8(filter.text)) return {};
+  const std::string name = query::quoted(*field);
+  const Pushdown missing = negated(exactly(name + ":*"));
+  if (is_pattern && filter.text == ".+") {
+    return negated(joined(Kind::kAny, std::array{exactly(name + "=\"\""), missing}));
   }
-  return names;
+  // In a query, a '*' in a value stands for any text.
+  const Pushdown present =
+      is_pattern || filter.text.contains('*')
+          ? matches_regex(*field,
+                          fmt::format("(?s)^(?:{})$",
+                                      is_pattern ? filter.text : re2::RE2::QuoteMeta(filter.text)))
+          : exactly(name + '=' + query::quoted(filter.text));
+  return names(filter, "") ? joined(Kind::kAny, std::array{present, missing}) : present;
 }
 
-// One of the fields is there and `comparison` holds for it.
-std::vector<std::string> comparisons(std::string_view label, std::string_view comparison) {
-  std::vector<std::string> parts = fields_of(label);
-  for (std::string& part : parts) part += comparison;
-  return parts;
-}
-
-std::string is_missing(std::string_view label) {
-  return negated(joined(comparisons(label, ":*"), kNever));
-}
-
-}  // namespace
-
-std::string negated(std::string_view condition) { return fmt::format("NOT ({})", condition); }
-
-std::string label_is(std::string_view label, std::string_view value) {
-  if (is_level(label)) {
-    return levels_where(label, [&](std::string_view name) { return name == value; });
+// Values that are not numbers pass the filter, so the nodes drop only the numbers that fail it.
+Pushdown number_pushdown(const LabelFilter& filter) {
+  const auto field = field_of_label(filter.label);
+  if (!field) return {};
+  const std::string name = query::quoted(*field);
+  std::vector<Pushdown> parts = {{.condition = name + ":*"}};
+  const auto drop = [&](std::string_view comparison) {
+    // With an exponent, the nodes compare doubles and not digits.
+    parts.push_back(negated(exactly(fmt::format("{}{}{:.17e}", name, comparison, filter.number))));
+  };
+  if (filter.unit == LogqlUnit::kNone && !filter.excludes()) {
+    if (!filter.comparison.starts_with('<')) drop(filter.comparison == ">" ? "<=" : "<");
+    if (!filter.comparison.starts_with('>')) drop(filter.comparison == "<" ? ">=" : ">");
   }
-  // In a query, a '*' stands for any text.
-  const std::string comparison = value.contains('*') ? "=~" + query::quoted(whole(literal(value)))
-                                                     : "=" + query::quoted(value);
-  std::vector<std::string> parts = comparisons(label, comparison);
-  if (value.empty()) parts.push_back(is_missing(label));
-  return joined(parts, kNever);
-}
-
-std::string label_matches(std::string_view label, std::string_view pattern) {
-  if (pattern == ".*") return std::string(kAlways);
-  const re2::RE2 compiled(whole(pattern), re2::RE2::Quiet);
-  if (is_level(label)) {
-    return levels_where(label,
-                        [&](std::string_view name) { return matches_whole(name, compiled); });
-  }
-  std::vector<std::string> parts = comparisons(label, "=~" + query::quoted(whole(pattern)));
-  if (matches_whole("", compiled)) parts.push_back(is_missing(label));
-  return joined(parts, kNever);
-}
-
-std::string label_compares(std::string_view label, std::string_view comparison, double number) {
-  const std::string right = comparison == "=" ? fmt::format(":{0}..{0}", number)
-                                              : fmt::format("{}{}", comparison, number);
-  return joined(comparisons(label, right), kNever);
-}
-
-std::string line_has(std::string_view text) {
-  return text.empty() ? std::string(kAlways) : "~" + query::quoted(exact_case(literal(text)));
-}
-
-std::string line_matches(std::string_view pattern) {
-  if (pattern.empty()) return std::string(kAlways);
-  return "~" + query::quoted(exact_case(pattern));
-}
-
-std::string like_pattern(std::string_view text) {
-  constexpr std::string_view kAny = "<_>";
-  std::string pattern;
-  while (true) {
-    const std::size_t any = text.find(kAny);
-    pattern += literal(text.substr(0, any));
-    if (any == std::string_view::npos) break;
-    pattern += ".*";
-    text.remove_prefix(any + kAny.size());
-  }
-  return pattern;
-}
-
-std::string line_is_like(std::string_view text) {
-  return "msg=~" + query::quoted(whole(like_pattern(text)));
-}
-
-namespace {
-
-LabelFilter joined(LabelFilter::Kind kind, std::vector<LabelFilter> parts) {
-  if (parts.size() == 1) return std::move(parts.front());
-  return {.kind = kind, .parts = std::move(parts)};
-}
-
-Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth);
-
-Result<LabelFilter> read_term(LogqlScanner& in, std::size_t depth) {
-  if (!in.take("(")) return read_comparison(in);
-  if (depth == query::Query::kDepthMax) return in.refuse("too many parentheses are open");
-  TRY_ASSIGN(filter, read_any(in, depth + 1));
-  if (!in.take(")")) return in.refuse("a ')' comes here");
-  return filter;
-}
-
-Result<LabelFilter> read_all(LogqlScanner& in, std::size_t depth) {
-  std::vector<LabelFilter> parts;
-  do {
-    TRY_ASSIGN(part, read_term(in, depth));
-    parts.push_back(std::move(part));
-  } while (in.take_word("and") || in.take(","));
-  return joined(LabelFilter::Kind::kAll, std::move(parts));
-}
-
-Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth) {
-  std::vector<LabelFilter> parts;
-  do {
-    TRY_ASSIGN(part, read_all(in, depth));
-    parts.push_back(std::move(part));
-  } while (in.take_word("or"));
-  return joined(LabelFilter::Kind::kAny, std::move(parts));
-}
-
-Result<LabelFilter> text_filter(LogqlScanner& in, LabelFilter filter) {
-  if (filter.comparison.starts_with('>') || filter.comparison.starts_with('<')) {
-    return in.refuse("only numbers can be compared like this, as in status >= 500");
-  }
-  filter.kind = LabelFilter::Kind::kText;
-  if (!filter.comparison.ends_with('~')) return filter;
-  filter.kind = LabelFilter::Kind::kPattern;
-  auto pattern = std::make_shared<const re2::RE2>("(?s)" + filter.text, re2::RE2::Quiet);
-  if (!pattern->ok()) {
-    return in.refuse("this is not a regular expression: " + pattern->error());
-  }
-  filter.pattern = std::move(pattern);
-  return filter;
+  return joined(Kind::kAll, parts);
 }
 
 bool compares(double left, std::string_view comparison, double right) {
@@ -234,40 +210,36 @@ bool compares(double left, std::string_view comparison, double right) {
   return (left == right) == (comparison != "!=");
 }
 
-std::optional<std::string> joined_query(const LabelFilter& filter) {
-  std::vector<std::string> parts;
-  for (const LabelFilter& part : filter.parts) {
-    auto query = query_of(part);
-    if (!query) return std::nullopt;
-    parts.push_back(*std::move(query));
+bool number_passes(const LabelFilter& filter, LokiLabels& labels) {
+  const LokiLabel* const label = labels.find(filter.label);
+  if (label == nullptr) return false;
+  if (const auto number = measure(label->value, filter.unit)) {
+    return compares(*number, filter.comparison, filter.number);
   }
-  const std::string_view word = filter.kind == LabelFilter::Kind::kAll ? " AND " : " OR ";
-  return fmt::format("({})", fmt::join(parts, word));
+  if (labels.get(kErrorLabel).empty()) {
+    labels.set_error("LabelFilterErr", not_measurable(*label, filter.unit));
+  }
+  return true;
 }
 
-}  // namespace
-
-bool LabelFilter::asks_for(std::string_view name) const {
-  return label == name || std::ranges::any_of(parts, [name](const LabelFilter& part) {
-           return part.asks_for(name);
-         });
+Result<LabelFilter> text_filter(LogqlScanner& in, LabelFilter filter) {
+  if (filter.comparison.starts_with('>') || filter.comparison.starts_with('<')) {
+    return in.refuse("only numbers can be compared like this, as in status >= 500");
+  }
+  filter.kind = filter.comparison.ends_with('~') ? Kind::kPattern : Kind::kText;
+  if (filter.kind == Kind::kText) return filter;
+  TRY_ASSIGN(pattern, compile_regex(in, "(?s)" + filter.text));
+  filter.pattern = std::move(pattern);
+  return filter;
 }
 
-Result<LabelFilter> read_comparison(LogqlScanner& in) {
-  const auto label = in.take_name();
-  if (!label) return in.refuse("a label comes here, as in host=\"web1\"");
-  LabelFilter filter{.label = std::string(*label)};
-  filter.comparison = in.take_one({"=~", "!~", "==", "!=", ">=", "<=", "=", ">", "<"});
-  if (filter.comparison.empty()) return in.refuse("a comparison comes here, such as =");
-  if (auto text = in.take_string()) {
-    filter.text = *std::move(text);
-    return text_filter(in, std::move(filter));
-  }
-  if (in.sees("ip(")) return in.refuse("ip() is not supported; use =~ with a pattern");
+Result<LabelFilter> number_filter(LogqlScanner& in, LabelFilter filter) {
   const std::string_view written = in.take_number();
-  filter.kind = LabelFilter::Kind::kNumber;
+  filter.kind = Kind::kNumber;
+  // 5m is a duration, 5M a size.
   for (const LogqlUnit unit : {LogqlUnit::kNone, LogqlUnit::kSeconds, LogqlUnit::kBytes}) {
-    const auto number = measure(written, unit);
+    const auto number =
+        unit == LogqlUnit::kSeconds ? duration_literal(written) : measure(written, unit);
     if (!number || filter.comparison.ends_with('~')) continue;
     filter.number = *number;
     filter.unit = unit;
@@ -276,48 +248,189 @@ Result<LabelFilter> read_comparison(LogqlScanner& in) {
   return in.refuse("a text in quotes, a number, a duration or a size comes here");
 }
 
-Result<LabelFilter> read_label_filter(LogqlScanner& in) { return read_any(in, 0); }
-
-bool matches(const LabelFilter& filter, const LokiLabels& labels) {
-  const auto part_matches = [&](const LabelFilter& part) { return matches(part, labels); };
-  if (filter.kind == LabelFilter::Kind::kAll)
-    return std::ranges::all_of(filter.parts, part_matches);
-  if (filter.kind == LabelFilter::Kind::kAny)
-    return std::ranges::any_of(filter.parts, part_matches);
-  const std::string_view value = labels.get(filter.label);
-  if (filter.kind == LabelFilter::Kind::kText) return (value == filter.text) != filter.excludes();
-  if (filter.kind == LabelFilter::Kind::kPattern) {
-    const re2::StringPiece text(value.data(), value.size());
-    return re2::RE2::FullMatch(text, *filter.pattern) != filter.excludes();
+Result<LabelFilter> read_comparison(LogqlScanner& in) {
+  auto label = in.take_label();
+  if (!label) return in.refuse("a label comes here, as in host=\"web1\"");
+  LabelFilter filter{.label = *std::move(label)};
+  filter.comparison = in.take_one({"=~", "!~", "==", "!=", ">=", "<=", "=", ">", "<"});
+  if (filter.comparison.empty()) {
+    return in.refuse(
+        fmt::format("'{}' is not a stage, so a comparison such as = must follow", filter.label));
   }
-  const auto number = measure(value, filter.unit);
-  return number && compares(*number, filter.comparison, filter.number);
+  if (auto text = in.take_string()) {
+    filter.text = *std::move(text);
+    return text_filter(in, std::move(filter));
+  }
+  if (!in.take_word("ip")) return number_filter(in, std::move(filter));
+  if (filter.comparison != "=" && filter.comparison != "!=") {
+    return in.refuse("ip() is compared with = or !=");
+  }
+  TRY_ASSIGN(addresses, read_addresses(in));
+  filter.kind = Kind::kAddress;
+  filter.addresses = addresses;
+  return filter;
 }
 
-std::optional<std::string> query_of(const LabelFilter& filter) {
-  switch (filter.kind) {
-    case LabelFilter::Kind::kAll:
-    case LabelFilter::Kind::kAny:
-      return joined_query(filter);
-    case LabelFilter::Kind::kText: {
-      std::string query = label_is(filter.label, filter.text);
-      return filter.excludes() ? negated(query) : query;
-    }
-    case LabelFilter::Kind::kPattern: {
-      std::string query = label_matches(filter.label, filter.text);
-      return filter.excludes() ? negated(query) : query;
-    }
-    case LabelFilter::Kind::kNumber:
-      break;
+LabelFilter combined(Kind kind, std::vector<LabelFilter> parts) {
+  if (parts.size() == 1) return std::move(parts.front());
+  return {.kind = kind, .parts = std::move(parts)};
+}
+
+Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth);
+
+Result<LabelFilter> read_term(LogqlScanner& in, std::size_t depth) {
+  if (!in.take("(")) return read_comparison(in);
+  TRY_ASSIGN(filter, read_any(in, depth + 1));
+  if (!in.take(")")) return in.refuse("a ')' comes here");
+  return filter;
+}
+
+// True if a comparison follows without an operator before it.
+bool sees_term(LogqlScanner ahead) {
+  if (ahead.take_word("or") || ahead.take_word("and")) return false;
+  return ahead.sees("(") || (ahead.take_name() && !ahead.take_one({"=", "!", "<", ">"}).empty());
+}
+
+// As in Loki, a comma or a space joins a term with all that follows: a, b or c is a and (b or c).
+Result<LabelFilter> read_all(LogqlScanner& in, std::size_t depth) {
+  std::vector<LabelFilter> parts;
+  do {
+    TRY_ASSIGN(part, read_term(in, depth));
+    parts.push_back(std::move(part));
+  } while (in.take_word("and"));
+  if (in.take(",") || sees_term(in)) {
+    TRY_ASSIGN(rest, read_any(in, depth + 1));
+    if (rest.kind != Kind::kAll) rest = {.kind = Kind::kAll, .parts = {rest}};
+    for (LabelFilter& part : rest.parts) parts.push_back(std::move(part));
   }
-  if (filter.unit != LogqlUnit::kNone) return std::nullopt;
-  // Not the opposite of "=": a missing label is no other number.
-  if (filter.excludes()) {
-    return fmt::format("({} OR {})", label_compares(filter.label, "<", filter.number),
-                       label_compares(filter.label, ">", filter.number));
+  return combined(Kind::kAll, std::move(parts));
+}
+
+Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth) {
+  constexpr std::size_t kDepthMax = 64;
+  if (depth > kDepthMax) {
+    return in.refuse(fmt::format("a label filter has at most {} nested parts", kDepthMax));
   }
-  return label_compares(filter.label, filter.comparison == "==" ? "=" : filter.comparison,
-                        filter.number);
+  std::vector<LabelFilter> parts;
+  do {
+    TRY_ASSIGN(part, read_all(in, depth));
+    parts.push_back(std::move(part));
+  } while (in.take_word("or"));
+  return combined(Kind::kAny, std::move(parts));
+}
+
+}  // namespace
+
+Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
+                                                      const std::string& expression) {
+  auto compiled = std::make_shared<const re2::RE2>(expression, re2::RE2::Quiet);
+  if (compiled->ok()) return compiled;
+  return in.refuse("this is not a regular expression: " + compiled->error());
+}
+
+Result<LineFilter::Alternative> LineFilter::read_alternative(LogqlScanner& in, char kind) {
+  if (in.take_word("ip")) {
+    if (kind != '=') return in.refuse("ip() follows |= or !=");
+    TRY_ASSIGN(addresses, read_addresses(in));
+    return Alternative{.addresses = addresses};
+  }
+  auto text = in.take_string();
+  if (!text) return in.refuse("a text in quotes comes here");
+  Alternative alternative{.text = *std::move(text)};
+  if (kind == '>') {
+    TRY_ASSIGN(literals, read_literals(in, alternative.text));
+    alternative.literals = std::move(literals);
+  } else if (kind == '~' && !alternative.text.empty()) {
+    TRY_ASSIGN(regex, compile_regex(in, alternative.text));
+    alternative.regex = std::move(regex);
+  }
+  return alternative;
+}
+
+Result<LineFilter> LineFilter::read(LogqlScanner& in, std::string_view symbol) {
+  LineFilter filter;
+  filter.excludes_ = symbol.front() == '!';
+  do {
+    TRY_ASSIGN(alternative, read_alternative(in, symbol.back()));
+    filter.alternatives_.push_back(std::move(alternative));
+  } while (in.take_word("or"));
+  return filter;
+}
+
+bool LineFilter::passes(std::string_view line) const {
+  return excludes_ != std::ranges::any_of(alternatives_, [line](const Alternative& each) {
+           if (each.regex) return re2::RE2::PartialMatch(piece(line), *each.regex);
+           if (each.addresses) return each.addresses->is_in(line);
+           return each.literals.empty() ? line.contains(each.text) : is_like(line, each.literals);
+         });
+}
+
+Pushdown LineFilter::pushdown() const {
+  std::vector<Pushdown> parts;
+  for (const Alternative& each : alternatives_) {
+    if (each.regex) {
+      parts.push_back(matches_regex(query::kLineName, each.text));
+    } else if (each.addresses) {
+      parts.emplace_back();
+    } else if (each.literals.empty()) {
+      parts.push_back(line_contains(each.text));
+    } else {
+      const std::string longest = std::ranges::max(
+          each.literals, {}, [](const std::string& literal) { return literal.size(); });
+      parts.push_back({.condition = line_contains(longest).condition});
+    }
+  }
+  const Pushdown any = joined(Kind::kAny, parts);
+  return excludes_ ? negated(any) : any;
+}
+
+bool LabelFilter::asks_for(std::string_view name) const {
+  return label == name || std::ranges::any_of(parts, [name](const LabelFilter& part) {
+           return part.asks_for(name);
+         });
+}
+
+bool LabelFilter::passes(LokiLabels& labels) const {
+  const auto part_passes = [&](const LabelFilter& part) { return part.passes(labels); };
+  if (kind == Kind::kAny) return std::ranges::any_of(parts, part_passes);
+  // Every part runs, because one that does not decide may still set __error__.
+  if (kind == Kind::kAll) return std::ranges::count_if(parts, part_passes) == std::ssize(parts);
+  if (kind == Kind::kNumber) return number_passes(*this, labels);
+  const LokiLabel* const found = labels.find(label);
+  if (!addresses) return names_label(*this, found) != excludes();
+  // Only a filter on __error__ removes a line with an error.
+  if (!labels.get(kErrorLabel).empty()) return true;
+  return found != nullptr && addresses->is_in(found->value) != excludes();
+}
+
+Pushdown LabelFilter::pushdown() const {
+  if (kind == Kind::kAddress) return {};
+  if (kind == Kind::kNumber) return number_pushdown(*this);
+  if (is_matcher()) return excludes() ? negated(matcher_pushdown(*this)) : matcher_pushdown(*this);
+  std::vector<Pushdown> pushed;
+  pushed.reserve(parts.size());
+  for (const LabelFilter& part : parts) pushed.push_back(part.pushdown());
+  return joined(kind, pushed);
+}
+
+Result<LabelFilter> read_matcher(LogqlScanner& in) {
+  LogqlScanner start(in);
+  TRY_ASSIGN(filter, read_comparison(in));
+  if (filter.is_matcher()) return filter;
+  return start.refuse("only =, !=, =~ or !~ with a text in quotes is allowed here");
+}
+
+Result<LabelFilter> read_label_filter(LogqlScanner& in) { return read_any(in, 0); }
+
+std::optional<std::string> field_of_label(std::string_view label) {
+  const std::string prefix(query::kLabelPrefix);
+  // This name is always taken. Whether another one is depends on the other fields of the record.
+  if (label == "stream_extracted") return prefix + "stream";
+  if (label == "stream" || is_level_label(label) || is_error_label(label) ||
+      label.ends_with(kExtractedSuffix)) {
+    return std::nullopt;
+  }
+  return prefix + std::string(label);
 }
 
 }  // namespace lignum::server::http

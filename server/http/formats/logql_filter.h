@@ -1,6 +1,7 @@
 #pragma once
 
-// Turns the selectors and filters of LogQL into conditions of our own query language.
+// The selectors, line filters and label filters of LogQL: how they are read, how they apply to one
+// line, and how they are written in the query language of the nodes (docs/query.md).
 
 #include <cstdint>
 #include <memory>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "server/http/formats/logql_address.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/loki_labels.h"
 
@@ -19,37 +21,48 @@ class RE2;
 
 namespace lignum::server::http {
 
-// Every condition is text without a meaning of its own to its neighbours: "NOT", parentheses or one
-// comparison. These two hold for all records and for none.
-inline constexpr std::string_view kAlways = "(level:* OR -level:*)";
-inline constexpr std::string_view kNever = "(level:* AND -level:*)";
+// Compiles an RE2 expression. The error names the position of `in`.
+[[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
+                                                                    const std::string& expression);
 
-// The label detected_level of a record without a level.
-inline constexpr std::string_view kUnknownLevel = "unknown";
+// The part of a filter that the nodes can apply.
+struct Pushdown {
+  // Holds for every record that passes the filter. It can be joined with others by AND or OR
+  // without further parentheses. Empty: holds for all records.
+  std::string condition;
+  // It holds for no other record, so the filter need not run again.
+  bool exact = false;
+};
 
-// label="value". As in Loki, a missing label is the same as an empty one.
-[[nodiscard]] std::string label_is(std::string_view label, std::string_view value);
-// label=~"pattern": the pattern, a valid one, matches the whole value.
-[[nodiscard]] std::string label_matches(std::string_view label, std::string_view pattern);
-// label >= 5. `comparison` is one of = > >= < <=.
-[[nodiscard]] std::string label_compares(std::string_view label, std::string_view comparison,
-                                         double number);
+// |= "a" or "b", !~ "c", |> "<_> d", != ip("10.0.0.0/8"). Sees the line, never the labels.
+class LineFilter {
+ public:
+  // Reads what follows `symbol`, which is one of |= != |~ !~ |> !>. kInvalidArgument if it is not
+  // understood.
+  [[nodiscard]] static Result<LineFilter> read(LogqlScanner& in, std::string_view symbol);
 
-// The line or a field has this text. In a query, a text is looked for in both.
-[[nodiscard]] std::string line_has(std::string_view text);
-// The pattern, a valid one, matches somewhere in the line or in a field.
-[[nodiscard]] std::string line_matches(std::string_view pattern);
-// The whole line is like `text`, in which <_> stands for any text.
-[[nodiscard]] std::string line_is_like(std::string_view text);
-// The same as a regular expression for the whole line.
-[[nodiscard]] std::string like_pattern(std::string_view text);
+  [[nodiscard]] bool passes(std::string_view line) const;
+  // Valid only if no earlier stage has changed the line.
+  [[nodiscard]] Pushdown pushdown() const;
 
-[[nodiscard]] std::string negated(std::string_view condition);
+ private:
+  // A substring, unless one of the other members is set.
+  struct Alternative {
+    std::string text = {};
+    std::shared_ptr<const re2::RE2> regex = nullptr;
+    std::optional<AddressRange> addresses = std::nullopt;
+    // The literal text around each <_>. Only the first and the last may be empty.
+    std::vector<std::string> literals = {};
+  };
+  [[nodiscard]] static Result<Alternative> read_alternative(LogqlScanner& in, char kind);
 
-// Filters for labels, such as: status >= 500 and (host="web1" or duration > 10s)
+  std::vector<Alternative> alternatives_;
+  bool excludes_ = false;
+};
 
+// status >= 500 and (host="web1" or duration > 10s)
 struct LabelFilter {
-  enum class Kind : std::uint8_t { kText, kPattern, kNumber, kAll, kAny };
+  enum class Kind : std::uint8_t { kText, kPattern, kNumber, kAddress, kAll, kAny };
   Kind kind = Kind::kAll;
 
   // Of one comparison.
@@ -60,24 +73,31 @@ struct LabelFilter {
   std::shared_ptr<const re2::RE2> pattern = nullptr;
   double number = 0;
   LogqlUnit unit = LogqlUnit::kNone;
+  std::optional<AddressRange> addresses = std::nullopt;
 
   // kAll and kAny: at least two.
   std::vector<LabelFilter> parts = {};
 
   [[nodiscard]] bool excludes() const { return comparison.starts_with('!'); }
+  [[nodiscard]] bool is_matcher() const { return kind == Kind::kText || kind == Kind::kPattern; }
   // True if a comparison is about this label.
   [[nodiscard]] bool asks_for(std::string_view name) const;
+
+  // A missing label is an empty text, and fails every other comparison. A value that is not a
+  // number of the right unit passes a numeric comparison, which then sets __error__.
+  [[nodiscard]] bool passes(LokiLabels& labels) const;
+  // Valid only if no earlier stage has changed the labels.
+  [[nodiscard]] Pushdown pushdown() const;
 };
 
-// Reads one comparison, or several with `and`, `or`, commas and parentheses. kInvalidArgument if
-// they are not understood.
-[[nodiscard]] Result<LabelFilter> read_comparison(LogqlScanner& in);
+// Reads one comparison with a string, as in a selector. kInvalidArgument for anything else.
+[[nodiscard]] Result<LabelFilter> read_matcher(LogqlScanner& in);
+// Reads comparisons with `and`, `or`, commas, spaces and parentheses between them. kInvalidArgument
+// if they are not understood.
 [[nodiscard]] Result<LabelFilter> read_label_filter(LogqlScanner& in);
 
-// Numbers: a line whose label is missing or no number does not match.
-[[nodiscard]] bool matches(const LabelFilter& filter, const LokiLabels& labels);
-// The same for the fields of a record, in the language of docs/query.md. Nothing if that language
-// cannot say it.
-[[nodiscard]] std::optional<std::string> query_of(const LabelFilter& filter);
+// Returns the name that stands for exactly this label of a record in a query. Returns nothing for
+// the stream, the level, and labels whose value only the pipeline knows.
+[[nodiscard]] std::optional<std::string> field_of_label(std::string_view label);
 
 }  // namespace lignum::server::http

@@ -6,9 +6,9 @@
 #include <re2/stringpiece.h>
 
 #include <algorithm>
-#include <chrono>
+#include <cmath>
 #include <cstddef>
-#include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -17,11 +17,16 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/query.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "server/http/formats/logql.h"
 #include "server/http/formats/logql_filter.h"
+#include "server/http/formats/logql_metric.h"
+#include "server/http/formats/logql_parsers.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
+#include "server/http/formats/loki_labels.h"
 
 namespace lignum::server::http {
 
@@ -86,150 +91,149 @@ Result<void> add_stream_condition(std::string_view comparison, std::string_view 
   return {};
 }
 
-// A filter for lines that a stage has changed.
-using LinePatterns = std::vector<std::shared_ptr<const re2::RE2>>;
-
-Result<std::shared_ptr<const re2::RE2>> line_pattern(char kind, const std::string& text) {
-  const std::string pattern = kind == '='   ? re2::RE2::QuoteMeta(text)
-                              : kind == '>' ? "(?s)^(?:" + like_pattern(text) + ")$"
-                                            : text;
-  auto compiled = std::make_shared<const re2::RE2>(pattern, re2::RE2::Quiet);
-  if (compiled->ok()) return compiled;
-  return fail(Errc::kInvalidArgument, "this is not a regular expression: " + compiled->error());
+// [5m] or `offset 5m`, without the syntax around the duration.
+std::optional<TimeUs> take_duration(LogqlScanner& in) {
+  constexpr double kCentury = 100 * 31536000.0;
+  const auto seconds = duration_literal(in.take_number());
+  if (!seconds || std::abs(*seconds) > kCentury) return std::nullopt;
+  return std::llround(*seconds * 1e6);
 }
 
 }  // namespace
 
-Result<void> LogqlLines::read(LokiQuery& query) {
-  query_ = &query;
+Result<void> LogqlLines::read() {
+  std::size_t open = 0;
+  while (in_.take("(")) ++open;
   TRY(read_selector());
-  TRY(read_range());
   while (true) {
     const std::string_view filter = in_.take_one({"|=", "|~", "|>", "!=", "!~", "!>"});
     if (!filter.empty()) {
       TRY(read_line_filter(filter));
     } else if (in_.take("|")) {
       TRY(read_pipe());
+    } else if (found_.range == 0 && in_.take("[")) {
+      TRY(read_range());
+    } else if (open > 0 && in_.take(")")) {
+      --open;
     } else {
       break;
     }
   }
-  TRY(read_range());
-  query.query = fmt::format("{}", fmt::join(conditions_, " AND "));
-  return {};
+  if (open > 0) return in_.refuse("a ')' comes here");
+  found_.lines.query = fmt::format("{}", fmt::join(conditions_, " AND "));
+  const auto query = query::Query::parse(found_.lines.query);
+  if (query) return {};
+  return fail(Errc::kInvalidArgument,
+              "the LogQL has too many conditions, or one that a query cannot have: " +
+                  query.error().message());
 }
 
 Result<void> LogqlLines::read_selector() {
   if (!in_.take("{")) return in_.refuse("a selector comes here, such as {stream=\"app\"}");
+  std::map<std::string, std::string> equal;
   while (!in_.take("}")) {
-    TRY_ASSIGN(filter, read_comparison(in_));
+    TRY_ASSIGN(filter, read_matcher(in_));
+    const auto [label, is_new] = equal.try_emplace(filter.label, filter.text);
+    if (!is_new || filter.kind != LabelFilter::Kind::kText || filter.excludes()) {
+      label->second.clear();
+    }
     TRY(add(std::move(filter)));
     if (!in_.take(",") && !in_.sees("}")) return in_.refuse("a ',' or '}' comes here");
   }
+  for (const auto& [name, value] : equal) {
+    if (!value.empty()) found_.selector_labels.emplace_back(name, value);
+  }
   return {};
 }
 
+// What follows a '['.
 Result<void> LogqlLines::read_range() {
-  if (!in_.take("[")) return {};
-  constexpr double kCentury = 100 * 31536000.0;
-  const auto seconds = measure(in_.take_number(), LogqlUnit::kSeconds);
-  const bool valid = seconds && *seconds >= 1e-3 && *seconds <= kCentury;
-  if (!valid || !in_.take("]")) return in_.refuse("a range is written like [5m]");
-  range_ = std::chrono::milliseconds(static_cast<std::int64_t>(*seconds * 1e3));
-  if (in_.take_word("offset"))
-    return in_.refuse("'offset' is not supported; choose the time range");
+  constexpr TimeUs kMillisecond = 1000;
+  const auto range = take_duration(in_);
+  if (!range || *range < kMillisecond || !in_.take("]")) {
+    return in_.refuse("a range from 1ms to 100y comes here, such as [5m]");
+  }
+  found_.range = *range;
+  if (!in_.take_word("offset")) return {};
+  const auto offset = take_duration(in_);
+  if (!offset) return in_.refuse("a duration of at most 100y comes here, as in 'offset 1h'");
+  found_.offset = *offset;
   return {};
 }
 
-// |= "a" or "b"
-Result<void> LogqlLines::read_line_filter(std::string_view filter) {
-  std::vector<std::string> conditions;
-  LinePatterns patterns;
-  do {
-    const auto text = in_.take_string();
-    if (!text) return in_.refuse("a text in quotes comes here");
-    auto pattern = line_pattern(filter.back(), *text);
-    if (!pattern) return in_.refuse(pattern.error().message());
-    patterns.push_back(*std::move(pattern));
-    conditions.push_back(filter.back() == '='   ? line_has(*text)
-                         : filter.back() == '>' ? line_is_like(*text)
-                                                : line_matches(*text));
-  } while (in_.take_word("or"));
-  const bool excludes = filter.front() == '!';
-  if (line_changed_) {
-    query_->stages.emplace_back([patterns = std::move(patterns), excludes](const LokiRow& row) {
-      return excludes != std::ranges::any_of(patterns, [&row](const auto& pattern) {
-               return re2::RE2::PartialMatch(row.line, *pattern);
-             });
-    });
-    return {};
-  }
-  const std::string condition = conditions.size() == 1
-                                    ? conditions.front()
-                                    : fmt::format("({})", fmt::join(conditions, " OR "));
-  if (excludes) {
-    conditions_.push_back(negated(condition));
-  } else if (condition != kAlways) {
-    conditions_.push_back(condition);
-  }
+Result<void> LogqlLines::read_line_filter(std::string_view symbol) {
+  if (!found_.unwrap.empty()) return in_.refuse("only label filters may follow 'unwrap'");
+  TRY_ASSIGN(filter, LineFilter::read(in_, symbol));
+  if (!line_changed_ && push_down(filter.pushdown())) return {};
+  found_.lines.stages.emplace_back(
+      [filter = std::move(filter)](const LokiRow& row) { return filter.passes(row.line); });
   return {};
 }
 
 // What follows a '|'.
 Result<void> LogqlLines::read_pipe() {
   if (in_.take_word("unwrap")) return read_unwrap();
-  // Grafana adds this to the query of its chart. Without a parser there is no such label, and
-  // without a stage the nodes can count.
-  if (LogqlScanner ahead(in_); query_->stages.empty() && ahead.take_word("drop") &&
-                               ahead.take_word("__error__") && ahead.take("[")) {
-    in_.take_word("drop");
-    in_.take_word("__error__");
-    return {};
-  }
   TRY_ASSIGN(stage, read_stage(in_));
   if (!stage.run) {
     TRY_ASSIGN(filter, read_label_filter(in_));
+    found_.filters_errors = found_.filters_errors || filter.asks_for(kErrorLabel);
+    found_.filters_labels = found_.filters_labels || labels_changed_ || !filter.pushdown().exact;
     return add(std::move(filter));
   }
+  if (!found_.unwrap.empty()) return in_.refuse("only label filters may follow 'unwrap'");
+  // Grafana adds this to the query of its chart, and without a stage the nodes can count.
+  if (stage.only_drops_errors && found_.lines.stages.empty()) return {};
   labels_changed_ = true;
   line_changed_ = line_changed_ || stage.changes_line;
-  query_->stages.push_back(std::move(stage.run));
+  found_.lines.stages.push_back(std::move(stage.run));
   return {};
 }
 
 // status, duration(took), bytes(size)
 Result<void> LogqlLines::read_unwrap() {
-  if (!unwrap_.empty()) return in_.refuse("there is one 'unwrap' already");
-  auto name = in_.take_name();
+  if (!found_.unwrap.empty()) return in_.refuse("there is one 'unwrap' already");
+  auto name = in_.take_label();
+  LogqlUnit unit = LogqlUnit::kNone;
   if (name && in_.take("(")) {
-    if (*name == "bytes") {
-      unit_ = LogqlUnit::kBytes;
-    } else if (*name == "duration" || *name == "duration_seconds") {
-      unit_ = LogqlUnit::kSeconds;
-    } else {
+    if (*name != "bytes" && *name != "duration" && *name != "duration_seconds") {
       return in_.refuse("only duration(), duration_seconds() and bytes() are known here");
     }
-    name = in_.take_name();
+    unit = *name == "bytes" ? LogqlUnit::kBytes : LogqlUnit::kSeconds;
+    name = in_.take_label();
     if (!in_.take(")")) name = std::nullopt;
   }
   if (!name) return in_.refuse("a label comes here, as in '| unwrap took'");
-  unwrap_ = *name;
+  found_.unwrap = *name;
+  found_.lines.stages.emplace_back([unwrap = *name, unit](LokiRow& row) {
+    const LokiLabel* const label = row.labels.find(unwrap);
+    if (label == nullptr || label->value.empty()) return false;
+    const auto number = measure(label->value, unit);
+    row.number = number.value_or(0);
+    if (!number) row.labels.set_error(kUnwrapError, not_measurable(*label, unit));
+    return true;
+  });
   return {};
 }
 
 Result<void> LogqlLines::add(LabelFilter filter) {
   // The streams are known before anything is read.
-  if (!labels_changed_ && filter.label == "stream" && filter.kind != LabelFilter::Kind::kNumber) {
-    return add_stream_condition(filter.comparison, filter.text, *query_);
+  if (!labels_changed_ && filter.label == "stream" && filter.is_matcher()) {
+    return add_stream_condition(filter.comparison, filter.text, found_.lines);
   }
-  auto condition = labels_changed_ || filter.asks_for("stream") ? std::nullopt : query_of(filter);
-  if (condition) {
-    if (*condition != kAlways) conditions_.push_back(*std::move(condition));
+  if (!labels_changed_ && push_down(filter.pushdown())) return {};
+  // Only a stage can set an error.
+  if (LokiLabels none;
+      is_error_label(filter.label) && found_.lines.stages.empty() && filter.passes(none)) {
     return {};
   }
-  query_->stages.emplace_back(
-      [filter = std::move(filter)](const LokiRow& row) { return matches(filter, row.labels); });
+  found_.lines.stages.emplace_back(
+      [filter = std::move(filter)](LokiRow& row) { return filter.passes(row.labels); });
   return {};
+}
+
+bool LogqlLines::push_down(Pushdown pushdown) {
+  if (!pushdown.condition.empty()) conditions_.push_back(std::move(pushdown.condition));
+  return pushdown.exact;
 }
 
 bool StreamCondition::names(std::string_view stream) const {

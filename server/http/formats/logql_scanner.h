@@ -22,14 +22,19 @@ enum class LogqlUnit : std::uint8_t {
   kBytes,    // 512, 10kB, 1.5 MiB
 };
 
-// Removes the number at the front of `text`. Nothing if there is none, or if it is not finite.
-[[nodiscard]] std::optional<double> leading_number(std::string_view& text);
-// The whole of `text` as a number, in seconds or in bytes. Nothing for other texts.
+// The whole of a label's value as a number, in seconds or in whole bytes. Accepts what Go's
+// strconv.ParseFloat (decimal), time.ParseDuration and humanize.ParseBytes do, as Loki does.
 [[nodiscard]] std::optional<double> measure(std::string_view text, LogqlUnit unit);
+// The seconds of a duration in a query, which may also have the units d, w and y.
+[[nodiscard]] std::optional<double> duration_literal(std::string_view text);
+
+// Appends a Unicode code point as UTF-8.
+void append_character(std::uint32_t code, std::string& out);
 
 // Splits LogQL, and the labels of a Loki stream, into symbols, names, strings and numbers.
 //
-// Every method first skips space and comments (from '#' to the end of the line).
+// Every method first skips space and comments (from '#' or "//" to the end of the line, and
+// /* */).
 class LogqlScanner {
  public:
   // `text` must outlive the scanner.
@@ -40,29 +45,36 @@ class LogqlScanner {
   [[nodiscard]] bool sees(std::string_view symbol);
   // Passes `symbol` if it is next.
   bool take(std::string_view symbol);
-  // The same for a whole word.
+  // The same for a whole word. `word` is in lower case; keywords may be written in either.
   bool take_word(std::string_view word);
   // The first of these symbols that is next; empty if none is. Longer symbols must come first.
   [[nodiscard]] std::string_view take_one(std::initializer_list<std::string_view> symbols);
 
   // The name of a label or function. Other than in Loki, it may have dots and hyphens.
   [[nodiscard]] std::optional<std::string_view> take_name();
+  // The same as the name of a label: k8s.pod.name is k8s_pod_name.
+  [[nodiscard]] std::optional<std::string> take_label();
   // A string in "quotes", with Go's escapes, or in `backticks`. Nothing if none is next, or if it
   // is not closed.
   [[nodiscard]] std::optional<std::string> take_string();
-  // A number, with the unit that may follow it: 500, 1.5 or 1h30m.
+  // A number, with its sign and the unit that may follow it: 500, -1.5e-3 or 1h30m.
   [[nodiscard]] std::string_view take_number();
 
   // An error such as: LogQL, character 7 ('| foo'): <why>
   [[nodiscard]] std::unexpected<Error> refuse(std::string_view why);
+  // Fails if a string so far had an escape that Go does not know, such as "\d".
+  [[nodiscard]] Result<void> check_escapes();
 
  private:
   void skip_space();
-  void take_escape(std::string& out);
-  void take_code(std::size_t digits, int base, std::string& out);
+  // Both return false if the escape is invalid.
+  bool take_escape(std::string& out);
+  bool take_code(std::size_t digits, int base, std::string& out);
 
   const std::string_view text_;
   std::size_t at_ = 0;
+  // The position of the first such backslash.
+  std::optional<std::size_t> invalid_escape_;
 };
 
 }  // namespace lignum::server::http

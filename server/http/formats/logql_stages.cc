@@ -1,21 +1,22 @@
 #include "server/http/formats/logql_stages.h"
 
 #include <fmt/format.h>
+#include <re2/re2.h>
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "net/records/text_line.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_filter.h"
 #include "server/http/formats/logql_parsers.h"
 #include "server/http/formats/logql_scanner.h"
+#include "server/http/formats/logql_template.h"
 #include "server/http/formats/loki_labels.h"
 
 namespace lignum::server::http {
@@ -40,8 +41,9 @@ Result<Wanted> read_wanted(LogqlScanner& in) {
       if (!text) return in.refuse("a text in quotes comes here");
       source = *std::move(text);
     }
-    wanted.emplace_back(*name, std::move(source));
+    wanted.emplace_back(label_name(*name), std::move(source));
     if (!in.take(",")) break;
+    if (!LogqlScanner(in).take_name()) return in.refuse("a label comes here");
   }
   return wanted;
 }
@@ -57,6 +59,7 @@ Result<LokiStage> read_logfmt(LogqlScanner& in) {
       break;
     }
   }
+  if (in.sees("--")) return in.refuse("logfmt has only the flags --strict and --keep-empty");
   TRY_ASSIGN(wanted, read_wanted(in));
   return logfmt_stage(std::move(wanted), rules);
 }
@@ -69,119 +72,137 @@ Result<LokiStage> read_patterns(LogqlScanner& in, Result<LokiStage> (*stage)(std
 
 // ---------------------------------------------------------------- templates
 
-// Returns nothing if the text is too long. Then the row has the label __error__, as in Loki.
-using Format = std::function<std::optional<std::string>(LokiRow&)>;
-constexpr std::size_t kFormattedBytesMax = std::size_t{4} << 20;
-
-// "{{.method}} {{ .path }}": text and the values of labels.
-Result<Format> read_format(LogqlScanner& in) {
+Result<LogqlTemplate> read_template(LogqlScanner& in) {
   const auto text = in.take_string();
   if (!text) return in.refuse("a text in quotes comes here");
-  std::vector<std::pair<std::string, std::string>> parts;
-  std::string_view rest(*text);
-  while (!rest.empty()) {
-    const std::size_t begin = rest.find("{{");
-    parts.emplace_back(rest.substr(0, begin), "");
-    if (begin == std::string_view::npos) break;
-    const std::size_t end = rest.find("}}", begin);
-    if (end == std::string_view::npos) return in.refuse("'{{' has no '}}'");
-    LogqlScanner action(rest.substr(begin + 2, end - begin - 2));
-    const bool label = action.take(".");
-    const auto name = action.take_name();
-    const bool known = name && action.at_end() && (label || *name == "__line__");
-    if (!known) {
-      return in.refuse(fmt::format("'{}' is not supported; use labels only, as in {{{{.status}}}}",
-                                   rest.substr(begin, end + 2 - begin)));
-    }
-    parts.back().second = *name;
-    rest.remove_prefix(end + 2);
-  }
-  return [parts = std::move(parts)](LokiRow& row) -> std::optional<std::string> {
-    std::string out;
-    for (const auto& [before, label] : parts) {
-      const std::string_view value =
-          label == "__line__" ? std::string_view(row.line) : row.labels.get(label);
-      row.formatted_bytes += before.size() + value.size();
-      if (row.formatted_bytes > kFormattedBytesMax) {
-        row.labels.set("__error__", "TemplateFormatErr");
-        return std::nullopt;
-      }
-      out += before;
-      out += value;
-    }
-    return out;
-  };
+  auto parsed = LogqlTemplate::parse(*text);
+  if (!parsed) return in.refuse("in the template before this: " + parsed.error().message());
+  return parsed;
+}
+
+void set_template_error(const Error& error, LokiRow& row) {
+  row.labels.set_error("TemplateFormatErr", error.message());
 }
 
 Result<LokiStage> read_line_format(LogqlScanner& in) {
-  TRY_ASSIGN(format, read_format(in));
-  return LokiStage{.run =
-                       [format = std::move(format)](LokiRow& row) {
-                         if (auto line = format(row)) row.line = *std::move(line);
-                         return true;
-                       },
-                   .changes_line = true};
+  TRY_ASSIGN(format, read_template(in));
+  const auto run = [format](LokiRow& row) {
+    auto line = format.render(row.line, row.labels, row.formatted_bytes);
+    if (line) {
+      row.line = *std::move(line);
+    } else {
+      set_template_error(line.error(), row);
+    }
+    return true;
+  };
+  return LokiStage{.run = run, .changes_line = true};
+}
+
+// Sets a label from a template, or renames `source` to it.
+struct LabelChange {
+  std::string label;
+  std::string source = {};
+  std::optional<LogqlTemplate> format = std::nullopt;
+};
+
+void change_labels(std::span<const LabelChange> changes, LokiRow& row) {
+  // As in Loki, all templates of a stage see the labels that the first of them saw.
+  std::optional<LokiLabels> seen;
+  for (const LabelChange& change : changes) {
+    if (!change.format) {
+      const LokiLabel* const source = row.labels.find(change.source);
+      if (source == nullptr) continue;
+      row.labels.set(change.label, source->value);
+      row.labels.erase(change.source);
+      continue;
+    }
+    if (!seen) seen = row.labels;
+    auto value = change.format->render(row.line, *seen, row.formatted_bytes);
+    if (value) {
+      row.labels.set(change.label, *std::move(value));
+    } else {
+      set_template_error(value.error(), row);
+    }
+  }
 }
 
 // code=status, where="{{.method}} {{.path}}"
 Result<LokiStage> read_label_format(LogqlScanner& in) {
-  struct Change {
-    std::string label;
-    std::string source;
-    Format format;
-  };
-  std::vector<Change> changes;
+  std::vector<LabelChange> changes;
   do {
-    const auto label = in.take_name();
+    const auto label = in.take_label();
     if (!label || !in.take("=")) return in.refuse("a label comes here, as in code=status");
-    Change change{.label = std::string(*label)};
-    if (const auto source = in.take_name()) {
-      change.source = *source;
-    } else {
-      TRY_ASSIGN(format, read_format(in));
-      change.format = std::move(format);
+    if (*label == kErrorLabel) return in.refuse("label_format cannot set __error__");
+    if (std::ranges::find(changes, *label, &LabelChange::label) != changes.end()) {
+      return in.refuse(fmt::format("label_format sets '{}' twice; use two stages", *label));
     }
-    changes.push_back(std::move(change));
+    if (const auto source = in.take_label()) {
+      changes.push_back({.label = *label, .source = *source});
+    } else {
+      TRY_ASSIGN(format, read_template(in));
+      changes.push_back({.label = *label, .format = std::move(format)});
+    }
   } while (in.take(","));
   return LokiStage{.run = [changes = std::move(changes)](LokiRow& row) {
-    for (const Change& change : changes) {
-      std::string value = change.format ? change.format(row).value_or("")
-                                        : std::string(row.labels.get(change.source));
-      row.labels.erase(change.source);
-      if (!value.empty()) row.labels.set(change.label, std::move(value));
-    }
+    change_labels(changes, row);
     return true;
   }};
 }
 
 // ---------------------------------------------------------------- drop and keep
 
-// a, b="x"
-Result<LokiStage> read_choice(LogqlScanner& in, bool keeps) {
+// a, b="x". A name alone is a filter without parts, which every line passes.
+Result<std::vector<LabelFilter>> read_choice(LogqlScanner& in) {
   std::vector<LabelFilter> chosen;
   do {
     LogqlScanner ahead(in);
-    const auto label = ahead.take_name();
+    const auto label = ahead.take_label();
     if (!label) return in.refuse("a label comes here");
-    if (ahead.take_one({"=", "!"}).empty()) {
-      in.take(*label);
-      chosen.push_back({.label = std::string(*label)});
+    if (ahead.take_one({"=", "!=", "!~"}).empty()) {
+      static_cast<void>(in.take_label());
+      chosen.push_back({.label = *label});
     } else {
-      TRY_ASSIGN(filter, read_comparison(in));
+      TRY_ASSIGN(filter, read_matcher(in));
       chosen.push_back(std::move(filter));
     }
   } while (in.take(","));
-  return LokiStage{.run = [chosen = std::move(chosen), keeps](LokiRow& row) {
-    const std::vector<LokiLabel> before = row.labels.all();
-    for (const LokiLabel& label : before) {
-      const bool found = std::ranges::any_of(chosen, [&](const LabelFilter& filter) {
-        return filter.label == label.name &&
-               (filter.comparison.empty() || matches(filter, row.labels));
-      });
-      if (found != keeps) row.labels.erase(label.name);
+  return chosen;
+}
+
+Result<LokiStage> read_drop(LogqlScanner& in) {
+  TRY_ASSIGN(chosen, read_choice(in));
+  const auto run = [chosen](LokiRow& row) {
+    for (const LabelFilter& filter : chosen) {
+      if (filter.passes(row.labels)) row.labels.erase(filter.label);
+    }
+    // The details belong to the error.
+    if (row.labels.find(kErrorLabel) == nullptr) row.labels.erase(kErrorDetailsLabel);
+    return true;
+  };
+  return LokiStage{
+      .run = run,
+      .only_drops_errors = std::ranges::all_of(chosen, is_error_label, &LabelFilter::label)};
+}
+
+Result<LokiStage> read_keep(LogqlScanner& in) {
+  TRY_ASSIGN(chosen, read_choice(in));
+  return LokiStage{.run = [chosen = std::move(chosen)](LokiRow& row) {
+    for (std::size_t i = row.labels.all().size(); i-- > 0;) {
+      const std::string name = row.labels.all()[i].name;
+      const auto keeps = [&](const LabelFilter& filter) {
+        return filter.label == name && filter.passes(row.labels);
+      };
+      if (!is_error_label(name) && std::ranges::none_of(chosen, keeps)) row.labels.erase(name);
     }
     return true;
   }};
+}
+
+// Removes the control sequences of ECMA-48, and commands for the terminal that end with BEL.
+bool decolorize(LokiRow& row) {
+  static const re2::RE2 kSequence(R"(\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*\a|[()][0-9A-Z]))");
+  if (row.line.contains('\x1b')) re2::RE2::GlobalReplace(&row.line, kSequence, "");
+  return true;
 }
 
 }  // namespace
@@ -197,16 +218,9 @@ Result<LokiStage> read_stage(LogqlScanner& in) {
   if (in.take_word("unpack")) return unpack_stage();
   if (in.take_word("line_format")) return read_line_format(in);
   if (in.take_word("label_format")) return read_label_format(in);
-  if (in.take_word("drop")) return read_choice(in, false);
-  if (in.take_word("keep")) return read_choice(in, true);
-  if (in.take_word("decolorize")) {
-    return LokiStage{.run =
-                         [](LokiRow& row) {
-                           row.line = records::without_colors(row.line);
-                           return true;
-                         },
-                     .changes_line = true};
-  }
+  if (in.take_word("drop")) return read_drop(in);
+  if (in.take_word("keep")) return read_keep(in);
+  if (in.take_word("decolorize")) return LokiStage{.run = decolorize, .changes_line = true};
   return LokiStage{};
 }
 

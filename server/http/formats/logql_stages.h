@@ -26,12 +26,16 @@ struct LokiRow {
   LokiLabels labels;
   // Of all texts that templates have made for this row. Each stage could multiply them.
   std::size_t formatted_bytes = 0;
+  // Set by `| unwrap`.
+  double number = 0;
 };
 
 struct LokiStage {
   // Returns false if the line does not belong to the result. Empty if there is no such stage.
   std::function<bool(LokiRow&)> run = nullptr;
   bool changes_line = false;
+  // It is `drop __error__`, which does nothing unless an earlier stage can fail.
+  bool only_drops_errors = false;
 };
 
 // Reads a stage after its '|'. Empty if a filter for labels comes here. kInvalidArgument if the

@@ -7,27 +7,12 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "server/http/formats/logql_filter.h"
+#include "net/query/labels.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {
 
-namespace {
-
-constexpr std::string_view kTaken = "_extracted";
-
-}  // namespace
-
-std::string label_name(std::string_view field) {
-  std::string name;
-  for (const char c : field) {
-    const bool digit = c >= '0' && c <= '9';
-    const bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
-    if (digit && name.empty()) name += '_';
-    name += digit || letter ? c : '_';
-  }
-  return name.empty() ? "_" : name;
-}
+std::string label_name(std::string_view field) { return query::label_name(field); }
 
 LokiLabels::LokiLabels(const ReadRecord& record) {
   add("stream", record.stream, LokiLabel::Origin::kStream);
@@ -39,46 +24,49 @@ LokiLabels::LokiLabels(const ReadRecord& record) {
   }
 }
 
-LokiLabel* LokiLabels::find(std::string_view name) {
+const LokiLabel* LokiLabels::find(std::string_view name) const {
   const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
   return found == labels_.end() ? nullptr : &*found;
 }
 
 void LokiLabels::add(std::string_view name, std::string_view value, LokiLabel::Origin origin) {
   std::string free(name);
-  while (find(free) != nullptr) free += kTaken;
+  while (find(free) != nullptr) free += kExtractedSuffix;
   labels_.push_back({.name = std::move(free), .value = std::string(value), .origin = origin});
 }
 
 std::string_view LokiLabels::get(std::string_view name) const {
-  const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
-  return found == labels_.end() ? std::string_view() : std::string_view(found->value);
+  const LokiLabel* const label = find(name);
+  return label == nullptr ? std::string_view() : std::string_view(label->value);
 }
 
 void LokiLabels::set(std::string_view name, std::string value) {
-  put(name, std::move(value),
-      [](const LokiLabel& label) { return label.origin == LokiLabel::Origin::kStream; });
+  const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
+  LokiLabel& label =
+      found != labels_.end() ? *found : labels_.emplace_back(LokiLabel{.name = std::string(name)});
+  label.value = std::move(value);
+  label.origin = LokiLabel::Origin::kParsed;
 }
 
-void LokiLabels::set_found(std::string_view name, std::string value) {
-  put(name, std::move(value), [](const LokiLabel& label) {
-    // The level was often found in the same line, and is written differently there.
-    const bool is_level = label.name == "level" || label.name == "detected_level";
-    return label.origin != LokiLabel::Origin::kParsed && !is_level;
-  });
-}
-
-void LokiLabels::put(std::string_view name, std::string value,
-                     bool (*stays)(const LokiLabel& label)) {
-  std::string free(name);
-  LokiLabel* known = find(free);
-  while (known != nullptr && stays(*known)) {
-    free += kTaken;
-    known = find(free);
+std::string LokiLabels::extracted_name(std::string name) const {
+  // The level was often found in the same line, and is written differently there.
+  if (is_level_label(name)) return name;
+  for (const LokiLabel* known = find(name);
+       known != nullptr && known->origin != LokiLabel::Origin::kParsed; known = find(name)) {
+    name += kExtractedSuffix;
   }
-  if (known == nullptr) known = &labels_.emplace_back(LokiLabel{.name = std::move(free)});
-  known->value = std::move(value);
-  known->origin = LokiLabel::Origin::kParsed;
+  return name;
+}
+
+void LokiLabels::set_found(std::string name, std::string value) {
+  name = extracted_name(std::move(name));
+  const LokiLabel* const known = find(name);
+  if (known == nullptr || known->origin != LokiLabel::Origin::kParsed) set(name, std::move(value));
+}
+
+void LokiLabels::set_error(std::string_view kind, std::string details) {
+  set(kErrorLabel, std::string(kind));
+  set(kErrorDetailsLabel, std::move(details));
 }
 
 void LokiLabels::erase(std::string_view name) {

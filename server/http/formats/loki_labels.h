@@ -11,6 +11,21 @@
 
 namespace lignum::server::http {
 
+// A stage that fails on a line keeps the line and reports the failure in these two labels.
+inline constexpr std::string_view kErrorLabel = "__error__";
+inline constexpr std::string_view kErrorDetailsLabel = "__error_details__";
+// Added to the name of a label if that name is taken.
+inline constexpr std::string_view kExtractedSuffix = "_extracted";
+// The label detected_level of a record without a level.
+inline constexpr std::string_view kUnknownLevel = "unknown";
+
+[[nodiscard]] inline bool is_error_label(std::string_view name) {
+  return name == kErrorLabel || name == kErrorDetailsLabel;
+}
+[[nodiscard]] inline bool is_level_label(std::string_view name) {
+  return name == "level" || name == "detected_level";
+}
+
 struct LokiLabel {
   enum class Origin : std::uint8_t {
     kStream,  // the name of the stream, Loki's only indexed label here
@@ -26,26 +41,30 @@ struct LokiLabel {
 [[nodiscard]] std::string label_name(std::string_view field);
 
 // `stream`, `level` if the record has one, `detected_level`, and the fields. If a name is taken,
-// "_extracted" is added to it. Missing and empty labels are the same.
+// "_extracted" is added to it.
 class LokiLabels {
  public:
   LokiLabels() = default;
   explicit LokiLabels(const ReadRecord& record);
 
   [[nodiscard]] const std::vector<LokiLabel>& all() const { return labels_; }
+  // Null if there is no such label. The results of both are valid until a label changes.
+  [[nodiscard]] const LokiLabel* find(std::string_view name) const;
+  // Empty if there is no such label.
   [[nodiscard]] std::string_view get(std::string_view name) const;
-  // Adds a label, or changes the one with this name. The label of the stream stays: then
-  // "_extracted" is added to the name.
+  // Adds a label, or replaces the one with this name.
   void set(std::string_view name, std::string value);
-  // The same for a label that a stage has found in the line. The fields of the record stay, too:
-  // they include the labels that a client of Loki sent.
-  void set_found(std::string_view name, std::string value);
+  // Returns the name for a label that a parser found in the line. The stream and the fields of the
+  // record keep their names: they include the labels that a client of Loki sent.
+  [[nodiscard]] std::string extracted_name(std::string name) const;
+  // Sets a label under its extracted_name(), unless a stage has set it before.
+  void set_found(std::string name, std::string value);
+  // Sets kErrorLabel and kErrorDetailsLabel.
+  void set_error(std::string_view kind, std::string details);
   void erase(std::string_view name);
 
  private:
-  [[nodiscard]] LokiLabel* find(std::string_view name);
   void add(std::string_view name, std::string_view value, LokiLabel::Origin origin);
-  void put(std::string_view name, std::string value, bool (*stays)(const LokiLabel& label));
 
   std::vector<LokiLabel> labels_;
 };

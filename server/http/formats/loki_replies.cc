@@ -3,6 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
+#include <charconv>
+#include <cmath>
 #include <cstddef>
 #include <iterator>
 #include <map>
@@ -188,10 +191,22 @@ void add_labels(std::span<const Field> labels, std::string& out) {
   for (const Field& label : labels) object.add(label.name, label.value);
 }
 
+// As Prometheus and Loki write it: the shortest digits that identify the value, without an
+// exponent.
+std::string sample_text(double value) {
+  if (std::isnan(value)) return "NaN";
+  if (std::isinf(value)) return value < 0 ? "-Inf" : "+Inf";
+  // The smallest double has 324 digits after the point.
+  std::array<char, 350> text{};
+  return {
+      text.data(),
+      std::to_chars(text.data(), text.data() + text.size(), value, std::chars_format::fixed).ptr};
+}
+
 // Seconds with a fraction, and the number as a string.
 void add_point(const LokiPoint& point, std::string& out) {
   fmt::format_to(std::back_inserter(out), "[{},\"{}\"]", static_cast<double>(point.time) / 1e3,
-                 point.value);
+                 sample_text(point.value));
 }
 
 void add_texts(std::span<const std::string> texts, std::string& out) {
@@ -264,6 +279,12 @@ std::string loki_vector(std::span<const LokiSeries> series) {
     }
   }
   return query_reply("vector", "", result);
+}
+
+std::string loki_scalar(const LokiPoint& point) {
+  std::string result;
+  add_point(point, result);
+  return query_reply("scalar", "", result);
 }
 
 std::string loki_names(std::span<const std::string> names) {

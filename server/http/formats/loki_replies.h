@@ -68,6 +68,8 @@ struct LokiSeries {
 [[nodiscard]] std::string loki_matrix(std::span<const LokiSeries> series);
 // The reply to `query` and `index/volume`: the last point of each series.
 [[nodiscard]] std::string loki_vector(std::span<const LokiSeries> series);
+// The reply to `query` for an expression that is only a number.
+[[nodiscard]] std::string loki_scalar(const LokiPoint& point);
 
 // The reply to `labels` and `label/NAME/values`.
 [[nodiscard]] std::string loki_names(std::span<const std::string> names);

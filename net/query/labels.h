@@ -1,0 +1,32 @@
+#pragma once
+
+// The names by which a query sees a record as Loki does: a line, and labels that are separate from
+// it. LogQL is translated into them, so that the nodes select and count exactly what Loki would.
+
+#include <string>
+#include <string_view>
+
+namespace lignum::query {
+
+// The message and nothing else. `msg` also stands for fields and members with that name.
+inline constexpr std::string_view kLineName = "_line";
+// _label.NAME is the first field of the record whose label_name() is NAME. It never stands for a
+// part of the message, or for a member of a field with JSON text.
+inline constexpr std::string_view kLabelPrefix = "_label.";
+
+// Returns the name of a field as Loki writes it: k8s.pod.name is k8s_pod_name. Each character other
+// than an ASCII letter or digit becomes '_', and a leading digit gets a '_' before it.
+[[nodiscard]] inline std::string label_name(std::string_view field) {
+  std::string name;
+  for (const char c : field) {
+    const bool continues_character = (static_cast<unsigned char>(c) & 0xC0U) == 0x80U;
+    if (continues_character) continue;
+    const bool digit = c >= '0' && c <= '9';
+    const bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+    if (digit && name.empty()) name += '_';
+    name += digit || letter ? c : '_';
+  }
+  return name.empty() ? "_" : name;
+}
+
+}  // namespace lignum::query
