@@ -45,7 +45,9 @@ def check(node, stream, lost):
         expect(f"gaps of {stream}, reverse={reverse}", gaps, {(lost, lost + 1)})
         expect("records", sum("offset" in line for line in lines), RECORDS - 1)
     sentence = f"offsets {lost} to {lost} of {stream}/0 cannot be read"
-    for query in (f'{{stream="{stream}"}}', f'bytes_over_time({{stream="{stream}"}}[1m])'):
+    # The nodes count the lines of the last query themselves.
+    for query in (f'{{stream="{stream}"}}', f'bytes_over_time({{stream="{stream}"}}[1m])',
+                  f'vector(0) unless sum(count_over_time({{stream="{stream}"}} |= "xx" [1m]))'):
         reply = node.request("/loki/api/v1/query_range?limit=1000&query=" + urllib.parse.quote(query))
         expect(query, json.loads(reply).get("warnings"), [sentence])
     # With a word, the nodes cannot count from their index.

@@ -4,7 +4,6 @@
 
 #include <gtest/gtest.h>
 
-#include <chrono>
 #include <cstddef>
 #include <optional>
 #include <string>
@@ -17,7 +16,6 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
 #include "server/http/formats/loki_labels.h"
 #include "storage/format/level.h"
@@ -62,7 +60,8 @@ std::string result(std::string_view logql, std::string_view line) {
   if (!row) return "none";
   std::string out = row->line + " |";
   for (const LokiLabel& label : row->labels.all()) {
-    if (label.origin == LokiLabel::Origin::kParsed) out += ' ' + label.name + '=' + label.value;
+    if (label.origin != LokiLabel::Origin::kParsed || label.name == kErrorDetailsLabel) continue;
+    out += ' ' + label.name + '=' + label.value;
   }
   return out;
 }
@@ -100,12 +99,52 @@ TEST(Logql, FiltersLines) {
   both({"", "|= \"\"", "|= ``", "!= \"started\"", "!~ \"PAYMENT|started\"", "!> \"tarted\""});
 }
 
-// What OpenTelemetry sends has the type of an exception and the ids in fields.
-TEST(Logql, FiltersLinesByTheirFieldsToo) {
-  only_the_error({"|= \"502\"", "|~ \"^web-\"", "|= \"failed\" |= \"Ada\""});
-  both({"|> \"<_>\"", "!> \"502\"", "!= \"ada\""});
-  EXPECT_FALSE(selects("{} != \"502\"", kError));
-  EXPECT_FALSE(selects("{} !~ \"web-.\"", kError));
+TEST(Logql, LineFiltersSeeOnlyTheLine) {
+  // The nodes apply the first ones, and the pipeline those after `line_format`.
+  for (const std::string before : {"{} ", "{} | line_format `{{__line__}}` "}) {
+    const Line json = {.text = R"({"msg":"a\u0062c"})",
+                       .fields = {{.name = "msg", .value = "field"}}};
+    for (const auto& [text, line] :
+         std::vector<std::pair<std::string, Line>>{{"502", kError},
+                                                   {"web-1", kError},
+                                                   {"PAYMENT", kError},
+                                                   {"abc", json},
+                                                   {"field", json},
+                                                   {"red", {.text = "r\x1b[0med"}},
+                                                   {"ärger", {.text = "Ärger"}}}) {
+      for (const std::string_view symbol : {"|=", "|~", "!=", "!~"}) {
+        std::string logql = before;
+        logql.append(symbol).append("`").append(text).append("`");
+        EXPECT_EQ(selects(logql, line), symbol.starts_with('!')) << logql;
+      }
+    }
+    EXPECT_FALSE(selects(before + "|~ `^a`", json));
+    EXPECT_TRUE(selects(before + R"(|= "\xff" or "x")", {.text = "a\xff"}));
+    EXPECT_FALSE(selects(before + "!= ``", kPlain));
+    EXPECT_FALSE(selects(before + "|> `Started<_>`", kPlain));
+  }
+}
+
+TEST(Logql, SelectorsSeeOnlyTheFields) {
+  for (const std::string_view text : {R"({"app":"shop","msg":"shop"})", "app=shop", "shop"}) {
+    for (const std::string label : {"app", "msg", "message"}) {
+      EXPECT_FALSE(selects('{' + label + R"(="shop"})", {.text = text})) << text;
+      EXPECT_TRUE(selects('{' + label + R"(!="shop"})", {.text = text})) << text;
+      EXPECT_TRUE(selects('{' + label + R"(=""})", {.text = text})) << text;
+    }
+  }
+  const Line line = {.text = "",
+                     .fields = {{.name = "a_b.c-d.e.f.g.h", .value = "1"},
+                                {.name = "user", .value = R"({"id":7})"}}};
+  EXPECT_TRUE(selects(R"({a_b_c_d_e_f_g_h="1"})", line));
+  EXPECT_FALSE(selects(R"({user_id="7"})", line));
+}
+
+TEST(Logql, TheNodesApplyWhatPrecedesTheFirstStage) {
+  EXPECT_TRUE(
+      read(R"({a="b", c!~"d"} |= "e" != "f" |~ "g" | h="i" | drop __error__)").stages.empty());
+  EXPECT_TRUE(read(R"({} | json |= "e")").query.contains("_line"));
+  EXPECT_EQ(read(R"({} | line_format "x" |= "e" | h="i")").query, "");
 }
 
 TEST(Logql, FiltersLabels) {
@@ -115,9 +154,9 @@ TEST(Logql, FiltersLabels) {
        "| user=\"x\" or status>500", "| (user=\"x\" or status>500), status!=500",
        // Labels have no dots.
        "| k8s_pod_name=\"web-1\"", "| k8s_pod_name=~\"web-.\"", "| k8s.pod.name=\"web-1\"",
-       "| json | logfmt | drop __error__, __error_details__ | status=\"502\"",
-       "| user_extracted=\"Ada*\"", "| status!=500", "| status==502 or stream=\"x\"",
-       "| line_format \"{{.user}}\" |= \"Ada\"", "| took>1s", "| took<=1500ms and size>1KiB"});
+       "| json | logfmt | drop __error__, __error_details__ | status=\"502\"", "| status!=500",
+       "| status==502 or stream=\"x\"", "| line_format \"{{.user}}\" |= \"Ada\"",
+       "| status=502 user!=\"x\"", "| took>1s", "| took<=1500ms and size>1KiB"});
   both({"| user!=\"ada*\"", "| user!~\"Ad\"", "| user=~\".*\"", "| nobody=\"\"", "| nobody=~\"x?\"",
         "| __error__=\"\"", "| drop a, b=\"c\" | keep d", "| decolorize"});
 }
@@ -153,6 +192,92 @@ TEST(Logql, FindsLabelsInTheLine) {
   EXPECT_EQ(result("{} | unpack", R"({"_entry":"started","pod":"web-1"})"), "started | pod=web-1");
 }
 
+// Only the labels of result().
+std::string labels(std::string_view pipeline, std::string_view line) {
+  const std::string all = result("{} " + std::string(pipeline), line);
+  return all == "none" ? all : all.substr(all.rfind(" |") + 2);
+}
+
+TEST(Logql, ParsersTreatMalformedLinesAsLokiDoes) {
+  EXPECT_EQ(labels("| json", R"({"a":7,"b":"trunc)"), " a=7 __error__=JSONParserErr");
+  EXPECT_EQ(labels("| json", R"({"a":1} trailing)"), " a=1");
+  EXPECT_EQ(labels("| json", R"({"a":1.50,"a":2,"s p":"\ud83d\ude00"})"), " a=1.50 s_p=😀");
+  EXPECT_EQ(labels(R"(| json x="n", y="n.l", z)", R"({"n":{"l":[1.50]}})"),
+            R"( x={"l":[1.50]} y=[1.50] z=)");
+  EXPECT_EQ(labels("| unpack", R"({"pod":"p"})"), "");
+  EXPECT_EQ(labels("| logfmt", R"(a=1 a=2 c=d=e "x y" f=g =h i="open)"), " a=1 f=g");
+  EXPECT_EQ(labels("| logfmt --strict", "a=1 c=d=e f=g"), " a=1 __error__=LogfmtParserErr");
+  EXPECT_EQ(labels("| logfmt --keep-empty", "a= b"), " a= b=");
+  EXPECT_EQ(labels("| regexp `(?<w>[A-Z]+)`", "x GET"), " w=GET");
+  EXPECT_EQ(labels("| json | keep a", "text"), " __error__=JSONParserErr");
+  EXPECT_EQ(labels("| json | drop __error__", "text"), "");
+}
+
+TEST(Logql, JsonBeyondTheDepthLimitIsAnError) {
+  const auto nested = [](std::size_t depth) {
+    std::string line;
+    for (std::size_t i = 0; i < depth; ++i) line += R"({"a":)";
+    return line + '1' + std::string(depth, '}');
+  };
+  EXPECT_TRUE(labels("| json", nested(100)).ends_with("a_a=1"));
+  EXPECT_EQ(labels("| json", nested(101)), " __error__=JSONParserErr");
+}
+
+TEST(Logql, AValueThatIsNoNumberPassesWithAnError) {
+  EXPECT_EQ(labels("| logfmt | a > 1", "a=x"), " a=x __error__=LabelFilterErr");
+  EXPECT_EQ(labels("| logfmt | a > 1 | __error__=\"\"", "a=x"), "none");
+  EXPECT_EQ(labels("| logfmt | a > 1s", "a=1d"), " a=1d __error__=LabelFilterErr");
+  EXPECT_EQ(labels("| logfmt | a == 0.3s and b == 3K and c == 5e0", "a=300ms b=3,000 c=+5"),
+            " a=300ms b=3,000 c=+5");
+  // The same for a field, which the nodes look at first.
+  EXPECT_TRUE(selects("{} | user > 1", kError));
+  EXPECT_FALSE(selects("{} | user > 1 | __error__=\"\"", kError));
+  for (const std::string_view filter :
+       {"> 502", ">= 502.5", "< 502", "<= 501", "= 501", "!= 502"}) {
+    EXPECT_FALSE(selects("{} | status " + std::string(filter), kError)) << filter;
+  }
+  only_the_error({"| status > 501.9", "| status >= 502", "| status <= 502", "| status > -1e-3"});
+}
+
+TEST(Logql, ACommaJoinsATermWithAllThatFollows) {
+  EXPECT_FALSE(selects(R"({} | logfmt | a="1", b="1" or a="2")", {.text = "a=2"}));
+  EXPECT_TRUE(selects(R"({} | logfmt | a="1" AND b="1" OR a="2")", {.text = "a=2"}));
+}
+
+TEST(Logql, FindsAddresses) {
+  const Line line = {.text = "12:30:01 from=10.1.2.3:80 to=2001:db8::7"};
+  for (const std::string_view range :
+       {"10.1.2.3", "10.0.0.0/8", "10.1.2.3-10.1.2.4", "2001:db8::/32", "0.0.0.0/0"}) {
+    EXPECT_TRUE(selects("{} |= ip(`" + std::string(range) + "`)", line)) << range;
+  }
+  for (const std::string_view range : {"10.1.2.30", "10.1.2.0/31", "0.1.2.3", "2001:db9::/32"}) {
+    EXPECT_TRUE(selects("{} != ip(`" + std::string(range) + "`)", line)) << range;
+  }
+  EXPECT_TRUE(selects("{} | logfmt | from = ip(`10.0.0.0/8`) | to != ip(`10.0.0.0/8`)", line));
+  EXPECT_FALSE(selects("{} | logfmt | other != ip(`10.0.0.0/8`)", line));
+}
+
+TEST(Logql, TemplatesHaveFunctionsAndConditions) {
+  for (const auto& [format, wanted] : std::vector<std::pair<std::string, std::string>>{
+           {"{{ .b | upper }} {{ lower .b | trunc -2 }} {{ alignRight 5 .b }}", "ÄRGER er Ärger"},
+           {R"({{ if eq .a "1" }}x{{ else if gt (int .a) 1 -}} y {{- else }}z{{ end }})", "y"},
+           {R"({{ .none | default "-" }}{{/* }} */}}{{ or .none .a }})", "-2"},
+           {"{{ add .a 1 2 }} {{ divf .a 3 }} {{ addf 0.1 0.2 }}", "5 0.6666666666666667 0.3"},
+           {R"({{ printf "%-3s|%05d|%.2f" .a -42 (duration .t) }})", "2  |-0042|1.50"},
+           {R"x({{ regexReplaceAll "(\\d)\\." .t "${1}," }} {{ replace "s" "" .t }})x",
+            "1,5s 1.5"}}) {
+    const auto row =
+        row_of("{} | logfmt | line_format `" + format + '`', {.text = "a=2 b=Ärger t=1.5s"});
+    EXPECT_EQ(row.value_or(LokiRow()).line, wanted) << format;
+  }
+  for (const std::string_view failing : {"div 1 0", "gt .a 1", "repeat 5000000 \"x\""}) {
+    EXPECT_EQ(result("{} | line_format `{{" + std::string(failing) + "}}`", "line"),
+              "line | __error__=TemplateFormatErr");
+  }
+  EXPECT_EQ(labels(R"(| logfmt | label_format a="x", b="{{.a}}", c=none)", "a=1 c=3"),
+            " a=x c=3 b=1");
+}
+
 TEST(Logql, ChangesLinesAndLabels) {
   EXPECT_EQ(result("{} | logfmt | line_format \"{{.a}}-{{ .b }} {{__line__}}\"", "a=1 b=2"),
             "1-2 a=1 b=2 | a=1 b=2");
@@ -173,9 +298,9 @@ TEST(Logql, TemplatesCannotMultiplyALineWithoutEnd) {
 
 // Labels that a client of Loki sent are fields of the record.
 TEST(Logql, WhatIsFoundInTheLineReplacesNoField) {
-  const std::vector<FieldView> labels = {{.name = "app", .value = "shop"}};
+  const std::vector<FieldView> fields = {{.name = "app", .value = "shop"}};
   const auto inner = [&](std::string_view text) {
-    return Line{.text = text, .level = Level::kError, .fields = labels};
+    return Line{.text = text, .level = Level::kError, .fields = fields};
   };
   for (const auto& [stage, text] : std::vector<std::pair<std::string, std::string_view>>{
            {"json", R"({"app":"inner","level":"ERR"})"},
@@ -217,7 +342,7 @@ TEST(Logql, ComparesNumbersThatItFinds) {
 TEST(Logql, KnowsTheLevel) {
   only_the_error({"| level=\"error\"", "| level=\"err\"", "| level=\"ERROR\"", "| level!=\"\"",
                   "| level=~\"error|critical\"", "| detected_level=\"error\"", "| level=~\".+\"",
-                  "| detected_level!=\"unknown\"", "| level!~\"\""});
+                  "| detected_level!=\"unknown\"", "| level!~\"\"", "| json | level=\"ERROR\""});
   both({"| level=~\"error|\"", "| detected_level=~\".+\"", "| level!=\"info\"",
         "| detected_level=~\"error|unknown\"", "| detected_level!=\"\""});
   EXPECT_TRUE(selects("{level=\"warn\"}", {.text = "", .level = static_cast<Level>(14)}));
@@ -276,102 +401,76 @@ TEST(Logql, AStreamThatDoesNotExistIsAField) {
   EXPECT_TRUE(query.selects("new") && query.streams.empty() && query.run_stages(row));
 }
 
-TEST(Logql, ReadsMetrics) {
-  // Grafana's histogram above the lines.
-  const auto volume = read(
-      "sum by (level, detected_level) (count_over_time({stream=\"app\"} |= \"failed\" | drop "
-      "__error__ [1m30s]))");
-  ASSERT_TRUE(volume.metric);
-  EXPECT_EQ(volume.metric->function, LokiMetric::Function::kCount);
-  EXPECT_EQ(volume.metric->range, std::chrono::seconds(90));
-  EXPECT_EQ(volume.metric->by->labels, (std::vector<std::string>{"level", "detected_level"}));
-  EXPECT_EQ(volume.streams, std::vector<std::string>{"app"});
-
-  const auto rate = read("rate({stream=\"app\"}[500ms] |= \"x\")");
-  ASSERT_TRUE(rate.metric);
-  EXPECT_EQ(rate.metric->function, LokiMetric::Function::kRate);
-  EXPECT_EQ(rate.metric->range, std::chrono::milliseconds(500));
-  EXPECT_FALSE(rate.metric->by);
-
-  EXPECT_EQ(read("sum(count_over_time({a=\"b\"}[1d])) by (host)").metric->by->labels,
-            std::vector<std::string>{"host"});
-  EXPECT_TRUE(read("sum(rate({a=\"b\"}[1d]))").metric->by->labels.empty());
-  EXPECT_TRUE(read("sum without (host) (rate({a=\"b\"}[1d]))").metric->by->without);
-  const auto top = read("topk(3, sum by (path) (bytes_rate({a=\"b\"} | json [1m])))");
-  ASSERT_EQ(top.metric->aggregations.size(), 1U);
-  EXPECT_EQ(top.metric->aggregations[0].kind, LokiAggregation::Kind::kTop);
-  EXPECT_EQ(top.metric->aggregations[0].series_max, 3U);
-  const auto slowest =
-      read("max_over_time({} | json | unwrap duration(took) | path=\"/\" [1m]) by (path)");
-  EXPECT_EQ(slowest.metric->function, LokiMetric::Function::kMax);
-  EXPECT_EQ(slowest.metric->unwrap, "took");
-  EXPECT_EQ(slowest.metric->unit, LogqlUnit::kSeconds);
-  EXPECT_FALSE(read("{a=\"b\"}").metric);
-}
-
-TEST(Logql, AnswersGrafanasTest) {
-  EXPECT_EQ(read("vector(1)+vector(1)").constant, 2);
-  EXPECT_EQ(read("vector(1.5)").constant, 1.5);
-  EXPECT_FALSE(read("{a=\"b\"}").constant);
-}
-
-TEST(Logql, RefusesTheRest) {
-  for (const std::string_view logql : {"",
-                                       "{",
-                                       "{a}",
-                                       "{a=\"b\"",
-                                       "{a=\"b\"} |= x",
-                                       "{a=~\"(\"}",
-                                       "{stream=~\"(\"}",
-                                       "{} |~ \"(\"",
-                                       "{} | line_format \"{{.a | upper}}\"",
-                                       "{} | label_format a",
-                                       "{} | json a=\"[\"",
-                                       "{} | pattern \"no name\"",
-                                       "{} | pattern \"<a><b>\"",
-                                       "{} | regexp \"(a)\"",
-                                       "{} | unwrap a",
-                                       "{} | addr = ip(\"10.0.0.0/8\")",
-                                       "{} | duration > 10q",
-                                       "{} | a > \"b\"",
-                                       "{} x",
-                                       "{} |= \"open",
-                                       "{} [5m",
-                                       "count_over_time({a=\"b\"})",
-                                       "count_over_time({a=\"b\"}[0s])",
-                                       "count_over_time({a=\"b\"}[5x])",
-                                       "topk(rate({}[1m]))",
-                                       "sum_over_time({}[1m])",
-                                       "count_over_time({} | unwrap a [1m])",
-                                       "quantile_over_time(0.9, {} | unwrap a [1m])",
-                                       "absent_over_time({}[1m])",
-                                       "count_over_time({}[1m] offset 1h)",
-                                       "stddev(rate({}[1m]))",
-                                       "label_replace(rate({}[1m]), \"a\", \"b\", \"c\", \"d\")",
-                                       "sum(rate({}[1m])) / sum(rate({}[1m]))",
-                                       "vector(x)",
-                                       "vector(1)+"}) {
+TEST(Logql, RefusesTheRestByName) {
+  std::string many_filters = "{}";
+  for (int i = 0; i < 65; ++i) many_filters += " != `a`";
+  std::string many_operands = "vector(1)";
+  for (int i = 0; i < 256; ++i) many_operands += "+1";
+  for (const auto& [logql, reason] : std::vector<std::pair<std::string, std::string_view>>{
+           {"", "a function comes here"},
+           {"{", "a label comes here"},
+           {"{a}", "a comparison"},
+           {"{a>5}", "only =, !=, =~ or !~"},
+           {"{a=`b`", "'}'"},
+           {"{} |= x", "a text in quotes"},
+           {"{} |= \"open", "a text in quotes"},
+           {R"({} |~ "\d+")", "invalid escape"},
+           {"{a=~`(`}", "regular expression"},
+           {"{stream=~`(`}", "regular expression"},
+           {"{} |~ `(`", "regular expression"},
+           {"{} |> `<a> b`", "no named captures"},
+           {"{} |~ ip(`::1`)", "ip() follows"},
+           {"{} | a = ip(`10.0.0.0/33`)", "ip() takes"},
+           {"{} | distinct a", "'distinct' is not a stage"},
+           {"{} | logfmt --fast", "only the flags"},
+           {"{} | json a=`[`", "not a path"},
+           {"{} | json a,", "a label comes here"},
+           {"{} | pattern `no name`", "needs a name"},
+           {"{} | pattern `<a><b>`", "text between"},
+           {"{} | pattern `<a> <a>`", "twice"},
+           {"{} | regexp `(a)`", "distinct names"},
+           {"{} | line_format `{{.a | fromJson}}`", "'fromJson' is not supported"},
+           {"{} | line_format `{{range .a}}{{end}}`", "'range' is not supported"},
+           {"{} | line_format `{{$a := 1}}`", "variables"},
+           {"{} | line_format `{{printf \"%x\" 1}}`", "printf supports only"},
+           {"{} | line_format `{{if .a}}`", "no 'end'"},
+           {"{} | line_format `{{trunc 1}}`", "takes 2 arguments"},
+           {"{} | label_format a", "a label comes here"},
+           {"{} | label_format a=b, a=c", "twice"},
+           {"{} | unwrap a", "belong to a function"},
+           {"{} | took > 10q", "a duration or a size"},
+           {"{} | a > `b`", "only numbers"},
+           {"{} x", "not supported here"},
+           {"count_over_time({})", "a range such as"},
+           {"count_over_time({}[0s])", "from 1ms to 100y"},
+           {"count_over_time({}[101y])", "from 1ms to 100y"},
+           {"count_over_time({}[1m][1m])", "')'"},
+           {"count_over_time({}[1m] offset 5)", "offset 1h"},
+           {"count_over_time({} | unwrap a [1m])", "takes no '| unwrap"},
+           {"sum_over_time({}[1m])", "needs '| unwrap"},
+           {"sum_over_time({} | unwrap a | json [1m])", "only label filters"},
+           {"quantile_over_time({} | unwrap a [1m])", "a number comes first"},
+           {"absent_over_time({}[1m]) by (a)", "takes no grouping"},
+           {"topk(1.5, rate({}[1m]))", "a whole number"},
+           {"sort by (a) (rate({}[1m]))", "takes no grouping"},
+           {"sum(1)", "needs series"},
+           {"vector(1) or 0", "series on both sides"},
+           {"vector(x)", "a number"},
+           {"vector(1)+", "a function comes here"},
+           {"abs(vector(1))", "'abs' is not supported"},
+           {many_filters, "at most 64"},
+           {many_operands, "at most 256 operands"},
+           {std::string(1000, '('), "at most 64 deep"},
+           {"{} | " + std::string(1000, '('), "at most 64 nested"},
+           {"{} |= `" + std::string(16 << 10, 'a') + '`', "at most 16384 bytes"}}) {
     const auto query = read_logql(logql);
     ASSERT_FALSE(query) << logql;
     EXPECT_EQ(query.error().code(), Errc::kInvalidArgument);
-  }
-  EXPECT_FALSE(read_logql("{} | " + std::string(1000, '(') + "a=\"b\""));
-  EXPECT_EQ(read_logql("{} | duration > 10q").error().message(),
-            "LogQL, at the end: a text in quotes, a number, a duration or a size comes here");
-}
-
-TEST(Logql, SaysThatResultsCannotBeCombined) {
-  for (const std::string_view logql :
-       {"sum(rate({}[1m])) / sum(rate({}[1m]))", "100 * sum(rate({}[1m]))",
-        "(sum(rate({}[1m])) / sum(rate({}[1m]))) * 100", "sum(rate({}[1m]) - rate({}[1m]))",
-        "rate({}[1m]) > 5", "sum by (a) (rate({}[1m])) or vector(0)"}) {
-    const auto query = read_logql(logql);
-    ASSERT_FALSE(query) << logql;
-    EXPECT_TRUE(query.error().message().contains("results cannot be combined or compared"))
+    EXPECT_TRUE(query.error().message().contains(reason))
         << logql << ": " << query.error().message();
   }
-  EXPECT_TRUE(read("(sum(rate({}[1m])))").metric);
-  EXPECT_FALSE(read_logql(std::string(1000, '(')));
+  EXPECT_EQ(read_logql("{} | duration > 10q").error().message(),
+            "LogQL, at the end: a text in quotes, a number, a duration or a size comes here");
 }
 
 }  // namespace

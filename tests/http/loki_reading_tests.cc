@@ -95,7 +95,7 @@ TEST_F(LokiReadingTest, LabelsInTheLineMakeSeries) {
   EXPECT_EQ(numbers(R"(sum by (host) (count_over_time({app="shop"} [10m])))"),
             "{\"host\":\"a\"} 2\n{\"host\":\"b\"} 1\n");
   EXPECT_EQ(numbers(R"(sum(count_over_time({app="shop"} [10m])))"), "{} 3\n");
-  EXPECT_EQ(numbers(R"(count_over_time({app="shop"} [10m]))"), "{\"stream\":\"shop\"} 3\n");
+  EXPECT_EQ(numbers(R"(count(count_over_time({app="shop"} [10m])))"), "{} 2\n");
   EXPECT_EQ(numbers(R"(topk(1, sum by (path) (count_over_time({app="shop"} | logfmt [10m]))))"),
             "{\"path\":\"/pay\"} 2\n");
   EXPECT_EQ(numbers(R"(count(sum by (path) (rate({app="shop"} | logfmt [10m]))))"), "{} 2\n");
@@ -188,10 +188,9 @@ TEST_F(LokiReadingTest, TwoLinesInOneMillisecondStayTwo) {
 }
 
 TEST_F(LokiReadingTest, RefusesWhatItCannotAnswer) {
-  const HttpReply reply = call(
-      "GET", "/loki/api/v1/query?query=" + escaped("quantile_over_time(0.9, {} | unwrap a [1m])"));
+  const HttpReply reply = call("GET", "/loki/api/v1/query?query=" + escaped("abs(rate({}[1m]))"));
   EXPECT_EQ(reply.status, 400);
-  EXPECT_THAT(reply.body, ::testing::HasSubstr("count_over_time, rate"));
+  EXPECT_THAT(reply.body, ::testing::HasSubstr("'abs' is not supported"));
 }
 
 }  // namespace

@@ -30,6 +30,7 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/search/field_columns.h"
 #include "server/search/judges.h"
 #include "server/search/sieve.h"
 #include "storage/finder/finder.h"
@@ -141,6 +142,9 @@ constexpr auto kJson = std::to_array<std::string_view>(
 constexpr auto kNames =
     std::to_array<std::string_view>({"id", "id", "host", "host", "a", "a.id", "a.", ".id", "key",
                                      "msg", "file_position", "level."});
+// Names that only a query has (net/query/labels.h).
+constexpr auto kLokiNames = std::to_array<std::string_view>(
+    {"_line", "_label.id", "_label.host", "_label.a_id", "_label.key", "_label.msg", "_label.a_"});
 
 class Odd {
  public:
@@ -177,7 +181,7 @@ class Odd {
 
   CountBy count_by() {
     const auto name = [this](std::uint64_t one_in) {
-      return std::string(random_.chance(1, one_in) ? pick(kNames) : "");
+      return std::string(random_.chance(1, one_in) ? asked_name() : "");
     };
     return {.interval = random_.chance(1, 3) ? 7'000'000 : 0,
             .level = random_.chance(1, 3),
@@ -193,6 +197,7 @@ class Odd {
   std::string_view pick(std::span<const std::string_view> all) {
     return all[random_.below(all.size())];
   }
+  std::string_view asked_name() { return random_.chance(1, 4) ? pick(kLokiNames) : pick(kNames); }
   std::string value() { return random_.chance(1, 2) ? std::string(pick(kPieces)) : text(); }
   std::string wanted() {
     const std::string piece(pick(kPieces));
@@ -210,7 +215,7 @@ class Odd {
     }
   }
   std::string term() {
-    const std::string name(pick(kNames));
+    const std::string name(asked_name());
     switch (random_.below(12)) {
       case 0:
         return random_.chance(1, 2) ? "level:>=warn" : "level=error";
@@ -314,6 +319,24 @@ TEST(Sieve, NeitherItNorThePrefilterContradictsTheMatcher) {
   }
   EXPECT_GT(answers[query::Share::kNone], answers[query::Share::kUnknown]);
   EXPECT_GT(answers[query::Share::kAll], answers[query::Share::kUnknown] / 4);
+}
+
+TEST(FieldColumns, ALabelHasTheValuesOfFieldsButNotOfMembers) {
+  std::vector<Made> records(storage::FinderWriter::kRecordsMin, {.text = R"({"a_b":"member"})"});
+  records[0] = {.text = "x", .fields = {{.name = "a.b", .value = "dot"}}};
+  records[1] = {.text = "x", .fields = {{.name = "a_b", .value = "field"}}};
+  records[2].fields = records[1].fields;
+  storage::FinderWriter writer;
+  writer.add(batch_of(records, Offset()), describe_batch);
+  storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
+  ASSERT_EQ(finder.batches().size(), 1U);
+  FieldColumns columns(finder);
+  const storage::FinderColumn* const label = columns.find("_label.a_b");
+  ASSERT_NE(label, nullptr);
+  EXPECT_EQ(label->values.at(label->codes[0] - storage::FinderColumn::kFirst), "dot");
+  EXPECT_EQ(label->values.at(label->codes[1] - storage::FinderColumn::kFirst), "field");
+  EXPECT_EQ(label->codes[2], storage::FinderColumn::kUnlisted);
+  EXPECT_EQ(label->codes[3], storage::FinderColumn::kMissing);
 }
 
 TEST(FinderWriter, GivesUpWithinABatchThatWouldTakeTooMuchMemory) {
@@ -623,6 +646,7 @@ TEST_F(SearchedLog, EverydayQuestionsReadNextToNothing) {
     EXPECT_EQ(
         expect_truth("level:error -nowhere", {.interval = 700'000, .field = "host", .of = "ms"}),
         kBatches);
+    EXPECT_EQ(expect_truth("level:error _label.ms:*", {.field = "_label.host"}), kBatches);
     // Too many values for a column.
     EXPECT_EQ(expect_truth("ms>=2000", {.field = "trace"}), 2U * 19);
     seal();

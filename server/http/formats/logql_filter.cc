@@ -40,7 +40,7 @@ Pushdown exactly(std::string condition) {
   return {.condition = std::move(condition), .exact = true};
 }
 
-Pushdown never() { return exactly("(level:* AND -level:*)"); }
+Pushdown never() { return exactly(std::string(kNoRecord)); }
 
 // The opposite of a superset is of no use.
 Pushdown negated(const Pushdown& part) {

@@ -25,6 +25,9 @@ namespace lignum::server::http {
 [[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
                                                                     const std::string& expression);
 
+// A condition for the nodes that holds for no record.
+inline constexpr std::string_view kNoRecord = "(_time:<@0 AND _time:>=@0)";
+
 // The part of a filter that the nodes can apply.
 struct Pushdown {
   // Holds for every record that passes the filter. It can be joined with others by AND or OR

@@ -122,6 +122,8 @@ Result<void> LogqlLines::read() {
   if (open > 0) return in_.refuse("a ')' comes here");
   found_.lines.query = fmt::format("{}", fmt::join(conditions_, " AND "));
   const auto query = query::Query::parse(found_.lines.query);
+  // A tail refuses level filters that contradict each other; in Loki they select nothing.
+  if (query && query->levels() == 0) found_.lines.query = kNoRecord;
   if (query) return {};
   return fail(Errc::kInvalidArgument,
               "the LogQL has too many conditions, or one that a query cannot have: " +
