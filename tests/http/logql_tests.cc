@@ -96,7 +96,7 @@ TEST(Logql, FiltersLines) {
                   "|~ `(?i)PAYMENT`", "!~ \"^Sta\"", "|= \"x\" or \"failed\"",
                   "!= \"x\" or \"Started\"", "|> \"payment <_>: <_> of <_>\"", "!> \"Sta<_>\"",
                   "|= \"pay\" |= \"fail\" != \"refused\" # a comment"});
-  both({"", "|= \"\"", "|= ``", "!= \"started\"", "!~ \"PAYMENT|started\"", "!> \"tarted\""});
+  both({"", "|= \"\"", "|= ``", "!= \"started\"", "!~ \"PAYMENT|started\"", "!> \"Start\""});
 }
 
 TEST(Logql, LineFiltersSeeOnlyTheLine) {
@@ -308,7 +308,7 @@ TEST(Logql, WhatIsFoundInTheLineReplacesNoField) {
            {"logfmt", "app=inner level=ERR"},
            {"pattern \"app=<app> level=<level>\"", "app=inner level=ERR"},
            {"regexp \"app=(?P<app>.*) level=(?P<level>.*)\"", "app=inner level=ERR"},
-           {"unpack", R"({"app":"inner","level":"ERR"})"}}) {
+           {"unpack", R"({"_entry":"","app":"inner","level":"ERR"})"}}) {
     const std::string logql = "{} | " + stage;
     EXPECT_TRUE(selects(logql + " | app=\"shop\"", inner(text))) << stage;
     EXPECT_TRUE(selects(logql + " | app_extracted=\"inner\"", inner(text))) << stage;

@@ -108,7 +108,8 @@ Result<AddressRange> read_addresses(LogqlScanner& in) {
   const auto range = text ? AddressRange::parse(*text) : std::nullopt;
   if (range && in.take(")")) return *range;
   return in.refuse(
-      R"(ip() takes an address, a range or a network, as in ip("10.0.0.1-10.0.0.9") or ip("10.0.0.0/8"))");
+      "ip() takes an address, a range such as \"10.0.0.1-10.0.0.9\", or a network such as "
+      "\"10.0.0.0/8\"");
 }
 
 // ---------------------------------------------------------------- label filters

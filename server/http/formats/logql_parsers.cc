@@ -196,9 +196,9 @@ std::optional<Step> take_index(LogqlScanner& in) {
     step = {.member = *std::move(name)};
   } else if (const std::string_view digits = in.take_number(); !digits.empty()) {
     std::size_t index = 0;
-    const char* const end = digits.data() + digits.size();
-    const auto read = std::from_chars(digits.data(), end, index);
-    if (read.ec == std::errc{} && read.ptr == end) step = {.index = index};
+    const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), index);
+    if (read.ec == std::errc{} && read.ptr == digits.data() + digits.size())
+      step = {.index = index};
   }
   return in.take("]") ? step : std::nullopt;
 }
