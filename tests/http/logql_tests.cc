@@ -120,6 +120,7 @@ TEST(Logql, LineFiltersSeeOnlyTheLine) {
     }
     EXPECT_FALSE(selects(before + "|~ `^a`", json));
     EXPECT_TRUE(selects(before + R"(|= "\xff" or "x")", {.text = "a\xff"}));
+    EXPECT_TRUE(selects(before + "|~ `^a.*b$`", {.text = "a\xff b"}));
     EXPECT_FALSE(selects(before + "!= ``", kPlain));
     EXPECT_FALSE(selects(before + "|> `Started<_>`", kPlain));
   }

@@ -19,6 +19,7 @@
 
 #include "net/query/labels.h"
 #include "net/query/query.h"
+#include "net/query/unicode.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_address.h"
 #include "server/http/formats/logql_parsers.h"
@@ -33,6 +34,13 @@ namespace {
 using Kind = LabelFilter::Kind;
 
 re2::StringPiece piece(std::string_view text) { return {text.data(), text.size()}; }
+
+// As in Go and on the nodes, a dot also matches bytes that are not UTF-8.
+bool has_match(const re2::RE2& regex, std::string_view text, re2::RE2::Anchor anchor) {
+  std::string buffer;
+  text = query::with_valid_utf8(text, buffer);
+  return regex.Match(piece(text), 0, text.size(), anchor, nullptr, 0);
+}
 
 // ---------------------------------------------------------------- conditions for the nodes
 
@@ -72,7 +80,7 @@ Pushdown matches_regex(std::string_view name, std::string_view expression) {
 
 Pushdown line_contains(std::string_view text) {
   if (text.empty()) return exactly("");
-  if (!is_utf8(text)) return {};
+  if (!is_utf8(text) || text.contains("\uFFFD")) return {};
   return matches_regex(query::kLineName, re2::RE2::QuoteMeta(piece(text)));
 }
 
@@ -129,9 +137,7 @@ constexpr std::array<Spellings, 9> kLevels = {{{"trace", "trace", "trace"},
 // These three take a matcher, and ignore the '!' of its comparison.
 bool names(const LabelFilter& filter, std::string_view value) {
   if (filter.kind == Kind::kText) return value == filter.text;
-  // RE2's dot does not match bytes that are not UTF-8.
-  if (filter.text == ".*" || filter.text == ".+") return filter.text == ".*" || !value.empty();
-  return re2::RE2::FullMatch(piece(value), *filter.pattern);
+  return has_match(*filter.pattern, value, re2::RE2::ANCHOR_BOTH);
 }
 
 // A record does not store how its level was spelled, so every spelling matches.
@@ -173,9 +179,6 @@ Pushdown matcher_pushdown(const LabelFilter& filter) {
   if (!field || !is_utf8(filter.text)) return {};
   const std::string name = query::quoted(*field);
   const Pushdown missing = negated(exactly(name + ":*"));
-  if (is_pattern && filter.text == ".+") {
-    return negated(joined(Kind::kAny, std::array{exactly(name + "=\"\""), missing}));
-  }
   // In a query, a '*' in a value stands for any text.
   const Pushdown present =
       is_pattern || filter.text.contains('*')
@@ -360,7 +363,7 @@ Result<LineFilter> LineFilter::read(LogqlScanner& in, std::string_view symbol) {
 
 bool LineFilter::passes(std::string_view line) const {
   return excludes_ != std::ranges::any_of(alternatives_, [line](const Alternative& each) {
-           if (each.regex) return re2::RE2::PartialMatch(piece(line), *each.regex);
+           if (each.regex) return has_match(*each.regex, line, re2::RE2::UNANCHORED);
            if (each.addresses) return each.addresses->is_in(line);
            return each.literals.empty() ? line.contains(each.text) : is_like(line, each.literals);
          });

@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/unicode.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
@@ -98,7 +99,7 @@ std::optional<std::string> unquoted(std::string_view text) {
     }
     const auto code = escape == 'u' ? take_code_point(text) : std::nullopt;
     if (!code) return std::nullopt;
-    append_character(*code, out);
+    query::append_character(static_cast<std::int32_t>(*code), out);
   }
 }
 

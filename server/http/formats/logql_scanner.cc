@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "net/query/labels.h"
+#include "net/query/unicode.h"
 #include "raft/base/error.h"
 
 namespace lignum::server::http {
@@ -110,27 +111,6 @@ std::optional<double> measure(std::string_view text, LogqlUnit unit) {
 
 std::optional<double> duration_literal(std::string_view text) {
   return seconds_of(text, kDurations);
-}
-
-void append_character(std::uint32_t code, std::string& out) {
-  const auto continuation = [&](unsigned shift) {
-    out += static_cast<char>(0x80U | (code >> shift & 0x3FU));
-  };
-  if (code < 0x80U) {
-    out += static_cast<char>(code);
-  } else if (code < 0x800U) {
-    out += static_cast<char>(0xC0U | code >> 6U);
-    continuation(0);
-  } else if (code < 0x10000U) {
-    out += static_cast<char>(0xE0U | code >> 12U);
-    continuation(6);
-    continuation(0);
-  } else {
-    out += static_cast<char>(0xF0U | (code >> 18U & 7U));
-    continuation(12);
-    continuation(6);
-    continuation(0);
-  }
 }
 
 void LogqlScanner::skip_space() {
@@ -238,8 +218,8 @@ bool LogqlScanner::take_code(std::size_t digits, int base, std::string& out) {
   // \xE4 and \344 are bytes, \u00E4 is a character.
   if (digits < 4) {
     out += static_cast<char>(code);
-  } else {
-    append_character(code, out);
+  } else if (code <= 0x10FFFFU) {
+    query::append_character(static_cast<std::int32_t>(code), out);
   }
   return taken == digits && code <= (digits < 4 ? 0xFFU : 0x10FFFFU);
 }

@@ -28,9 +28,6 @@ enum class LogqlUnit : std::uint8_t {
 // The seconds of a duration in a query, which may also have the units d, w and y.
 [[nodiscard]] std::optional<double> duration_literal(std::string_view text);
 
-// Appends a Unicode code point as UTF-8.
-void append_character(std::uint32_t code, std::string& out);
-
 // Splits LogQL, and the labels of a Loki stream, into symbols, names, strings and numbers.
 //
 // Every method first skips space and comments (from '#' or "//" to the end of the line, and

@@ -25,6 +25,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/unicode.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/loki_labels.h"
@@ -138,14 +139,12 @@ Result<Value> change_case(const Call& call) {
   if (kUnicode == nullptr) return invalid("the locale C.UTF-8 is not installed");
   std::string out;
   for (std::string_view rest = call.subject(); !rest.empty();) {
-    const std::size_t bytes = first_character_bytes(rest);
-    std::uint32_t code = static_cast<unsigned char>(rest.front());
-    if (bytes > 1) code &= 0x7FU >> bytes;
-    if (bytes == 1 && code >= 0x80U) code = 0xFFFDU;
-    for (const char c : rest.substr(1, bytes - 1))
-      code = code << 6U | (static_cast<unsigned char>(c) & 0x3FU);
-    append_character(upper ? ::towupper_l(code, kUnicode) : ::towlower_l(code, kUnicode), out);
-    rest.remove_prefix(bytes);
+    const query::Character next = query::character_at(rest, 0);
+    const auto code =
+        static_cast<wint_t>(next.code == query::Character::kInvalid ? 0xFFFD : next.code);
+    const wint_t changed = upper ? ::towupper_l(code, kUnicode) : ::towlower_l(code, kUnicode);
+    query::append_character(static_cast<std::int32_t>(changed), out);
+    rest.remove_prefix(next.bytes);
   }
   return out;
 }
