@@ -196,6 +196,9 @@ struct ReadRecord {
   std::optional<Level> level;
   // Without the level.
   std::span<const FieldView> fields;
+  // Nanoseconds after event_time, below 1,000,000. Only records that were pushed to the Loki or
+  // OpenTelemetry endpoint have them.
+  std::optional<std::uint32_t> event_nanos = std::nullopt;
 };
 
 // Requested records that no longer exist (kTrimmed), or that the node cannot read (kCorrupt, kIo).
@@ -243,6 +246,8 @@ struct Numbers {
 };
 
 struct Counts {
+  // The stream that all these records belong to. Set by Tail::next and query::counts_in.
+  std::string stream = {};
   std::map<RecordGroup, std::uint64_t> records;
   // Only for groups in which a record has a number.
   std::map<RecordGroup, Numbers> numbers;

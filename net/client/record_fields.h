@@ -1,5 +1,8 @@
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -14,8 +17,34 @@ namespace lignum::net {
 // shown nor searched for words.
 inline constexpr std::string_view kPositionField = "file_position";
 
-// Sets `fields` to the fields of a record, without the level. A missing value becomes empty. A
-// header "level" that is not the record's level becomes the field "level_", as in all other input.
+// The header that stores ReadRecord::event_nanos in decimal digits.
+inline constexpr std::string_view kNanosHeader = "__ns";
+
+// Returns the nanoseconds if this is a valid kNanosHeader.
+[[nodiscard]] inline std::optional<std::uint32_t> nanos_in(const HeaderView& header) {
+  constexpr std::size_t kDigitsMax = 6;
+  if (header.key != kNanosHeader) return std::nullopt;
+  const Bytes digits = header.value.value_or(Bytes());
+  if (digits.empty() || digits.size() > kDigitsMax) return std::nullopt;
+  std::uint32_t nanos = 0;
+  for (const std::byte digit : digits) {
+    if (digit < std::byte{'0'} || digit > std::byte{'9'}) return std::nullopt;
+    nanos = nanos * 10 + (std::to_integer<std::uint32_t>(digit) - '0');
+  }
+  return nanos;
+}
+
+// Returns the value for ReadRecord::event_nanos.
+[[nodiscard]] inline std::optional<std::uint32_t> event_nanos_of(const RecordView& record) {
+  for (const HeaderView& header : record.headers) {
+    if (const auto nanos = nanos_in(header)) return nanos;
+  }
+  return std::nullopt;
+}
+
+// Sets `fields` to the fields of a record, without the level and the nanoseconds. A missing value
+// becomes empty. A header "level" that is not the record's level becomes the field "level_", as in
+// all other input.
 inline void list_fields(const RecordView& record, std::vector<FieldView>& fields) {
   fields.clear();
   bool has_level = false;
@@ -24,6 +53,7 @@ inline void list_fields(const RecordView& record, std::vector<FieldView>& fields
       has_level = true;
       continue;
     }
+    if (nanos_in(header)) continue;
     const Bytes value = header.value.value_or(Bytes());
     // NOLINTNEXTLINE(bugprone-casting-through-void): bytes are read as the text they hold.
     const auto* text = static_cast<const char*>(static_cast<const void*>(value.data()));

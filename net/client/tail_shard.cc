@@ -353,6 +353,7 @@ Counts TailShard::take_counts() {
   CHECK(counts_ != nullptr);
   Counts counts = std::move(*counts_);
   counts_.reset();
+  counts.stream = stream_;
   return counts;
 }
 

@@ -108,6 +108,7 @@ Counts counts_in(const CountBy& by, const Tail::Item& item) {
   Counts counts;
   const auto* const record = std::get_if<ReadRecord>(&item);
   if (record == nullptr) return counts;
+  counts.stream = record->stream;
   RecordGroup group = group_of(by, *record);
   if (!by.field.empty() && !group.value) {
     for (const FieldView& other : record->fields) note_other_field(other.name, counts);
