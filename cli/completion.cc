@@ -63,6 +63,7 @@ WordList values_of(const CLI::App& verb, const CLI::Option& flag) {
   if (name == "retention") return {"forever"};
   if (name == "by" && verb.get_name() == "count") return {"level", "1m", "1h"};
   if (name == "by") return {"event", "append"};
+  if (name == "order") return {"append-time", "event-time"};
   if (name == "from") return {"start", "end"};
   if (name == "multiline") return {"auto", "off"};
   return {};

@@ -88,13 +88,14 @@ Examples:
 
 inline constexpr const char* kRead = R"(
 Reads up to the last record that exists now, and ends. Records of several shards are merged by
-append time.
+append time; --order event-time sorts them by their own timestamps instead.
 
 Examples:
   logctl read app                       # everything
   logctl read app --from 1h --to 30m    # between one hour and half an hour ago
   logctl read app/2 --from 100 -n 20    # 20 records of shard 2, from offset 100
   logctl read app -r -n 20              # the newest 20, the newest first
+  logctl read '*' -S 1h --order event-time  # late records appear at the time of their event
   logctl read app -g panic -C 3         # with 3 records before and after each match
   logctl read app 'status>=500' -o json > app.ndjson
 

@@ -108,6 +108,9 @@ struct ReadOptions {
   ContextSize context;
   // From the newest record to the oldest. Not with follow or a cursor.
   bool reverse = false;
+  // In the order of event times, not of appends. Not with follow, a cursor, context or to_offset;
+  // the start is not kLast.
+  bool by_event_time = false;
   PrintOptions print;
   std::optional<std::string> cursor_file;
   bool show_cursor = false;

@@ -27,6 +27,7 @@
 #include "net/query/counting.h"
 #include "net/query/matching.h"
 #include "net/query/query.h"
+#include "net/reading/event_time_tail.h"
 #include "net/reading/pattern_tail.h"
 #include "net/reading/record_tally.h"
 #include "net/reading/reverse_tail.h"
@@ -158,10 +159,21 @@ class Reader {
   }
 
   Result<std::unique_ptr<Tail>> open(TailOptions wanted) {
+    if (options_.by_event_time) return tail_by_event_time(std::move(wanted));
     if (options_.reverse) return tail_backwards(std::move(wanted));
     if (!follows_pattern()) return session_.client.tail(std::move(wanted));
     return PatternTail::open(session_.client, options_.streams, std::move(wanted),
                              [this](std::string_view line) { session_.terminal.status(line); });
+  }
+
+  // The last N records are read from the newest one, and printed in reverse.
+  Result<std::unique_ptr<Tail>> tail_by_event_time(TailOptions wanted) {
+    const std::chrono::microseconds now = std::chrono::duration_cast<std::chrono::microseconds>(
+        std::chrono::system_clock::now().time_since_epoch());
+    return EventTimeTail::open(session_.client, std::move(wanted),
+                               {.newest_first = options_.reverse || keep_last_,
+                                .limit = keep_last_ ? options_.last_max : options_.count_max},
+                               now.count());
   }
 
   Result<std::unique_ptr<Tail>> tail_backwards(TailOptions wanted) {
@@ -301,6 +313,7 @@ class Reader {
   }
 
   void release_kept() {
+    if (options_.by_event_time) std::ranges::reverse(kept_);
     for (const ContextLines::Piece& match : kept_) print(match);
     kept_.clear();
     keep_last_ = false;

@@ -310,6 +310,33 @@ Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) 
   return {};
 }
 
+Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options) {
+  if (arguments.order == "append-time") return {};
+  if (arguments.order != "event-time") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--order takes append-time or event-time, not '{}'", arguments.order));
+  }
+  const auto refuse = [](std::string_view why) {
+    return fail(Errc::kInvalidArgument, fmt::format("--order event-time {}", why));
+  };
+  if (options.follow) {
+    return refuse(
+        "needs a fixed range, because an earlier event can arrive at any time; leave out -f or "
+        "--order");
+  }
+  if (options.cursor_file || options.show_cursor) {
+    return refuse("has no cursor; continue with --since or --until");
+  }
+  if (options.context.any()) return refuse("does not work with -A, -B or -C; leave out --order");
+  if (options.to_offset) return refuse("cannot end at an offset; give --to a time");
+  options.by_event_time = true;
+  if (options.start.kind == TailStart::Kind::kLast) {
+    options.last_max = options.start.count;
+    options.start = {.kind = TailStart::Kind::kEarliest};
+  }
+  return {};
+}
+
 }  // namespace
 
 void ReadArguments::declare(CLI::App& app) {
@@ -331,6 +358,7 @@ void ReadArguments::declare(CLI::App& app) {
   verb.add_option("-B,--before", before, "Also the N records before each match");
   verb.add_option("-C,--around", around, "Both");
   verb.add_flag("-r,--reverse", options.reverse, "The newest records first");
+  verb.add_option("--order", order, "Order records by append-time or event-time [append-time]");
   verb.add_option("-H,--highlight", options.highlight, "Highlight what matches this pattern");
   verb.add_option("-o,--output", output,
                   "short, short-iso, verbose, cat, raw, json, json-pretty or logfmt [short]");
@@ -367,6 +395,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now) {
   TRY(resolve_start(arguments, now, options));
   TRY(resolve_end(arguments, now, options));
   TRY(resolve_view(arguments, options));
+  TRY(resolve_order(arguments, options));
   TRY_ASSIGN(format, parse_output_format(arguments.output));
   options.print.format = format;
   if (arguments.record_template) {

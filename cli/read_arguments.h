@@ -51,6 +51,8 @@ struct ReadArguments {
   std::optional<std::string> until;
   // Which time --since and --until mean: "event" or "append".
   std::string by = "event";
+  // "append-time" or "event-time".
+  std::string order = "append-time";
   std::optional<std::string> from;
   std::optional<std::string> to;
   FilterWords filters;

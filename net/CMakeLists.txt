@@ -170,6 +170,8 @@ lignum_library(lignum_intake
 # Ways to read streams that stand on the client's tail.
 lignum_library(lignum_reading
   SOURCES
+    reading/event_time_tail.cc
+    reading/owned_record.cc
     reading/pattern_tail.cc
     reading/pause.cc
     reading/record_tally.cc

@@ -204,6 +204,10 @@ into JSON.
 	Also the N records after, before, or on both sides of each match.
 *-r*, *--reverse*
 	The newest records first.
+*--order* _append-time_|_event-time_
+	Order the records by when they were appended, which is the default, or by their own timestamps. *-n* and
+	*-r* follow this order. Event time needs a fixed range: it does not work with *-f*, a cursor, *-A*, *-B*,
+	*-C*, or an offset in *--to*.
 *-H*, *--highlight* _PATTERN_
 	Highlight what matches this pattern.
 *-o*, *--output* _FORMAT_

@@ -22,17 +22,6 @@ constexpr TimeUs kSpanMax = TimeUs{1} << 55U;
 
 }  // namespace
 
-ReverseTail::Owned::Owned(const ReadRecord& from)
-    : stream(from.stream), value(from.value.begin(), from.value.end()), record(from) {
-  if (from.key) key.assign(from.key->begin(), from.key->end());
-  bytes = sizeof(Owned) + key.size() + value.size();
-  fields.reserve(from.fields.size());
-  for (const FieldView& field : from.fields) {
-    fields.push_back({.name = std::string(field.name), .value = std::string(field.value)});
-    bytes += sizeof(Field) + field.name.size() + field.value.size();
-  }
-}
-
 ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest)
     : client_(client),
       options_(std::move(options)),
@@ -80,7 +69,7 @@ bool ReverseTail::take(const ReadRecord& record) {
     return true;
   }
   records_.emplace_back(record);
-  bytes_ += records_.back().bytes;
+  bytes_ += records_.back().bytes();
   return bytes_ <= kWindowBytesMax || end_.value_or(start_) - start_ <= 1;
 }
 
@@ -93,7 +82,7 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
     if (!window_ && !records_.empty()) {
       shown_.emplace(std::move(records_.back()));
       records_.pop_back();
-      return show(*shown_);
+      return shown_->view(fields_);
     }
     if (!window_) {
       if (is_at_start()) break;
@@ -119,19 +108,6 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
     }
   }
   return End{};
-}
-
-ReadRecord ReverseTail::show(const Owned& owned) {
-  fields_.clear();
-  for (const Field& field : owned.fields) {
-    fields_.push_back({.name = field.name, .value = field.value});
-  }
-  ReadRecord record = owned.record;
-  record.stream = owned.stream;
-  if (record.key) record.key = owned.key;
-  record.value = owned.value;
-  record.fields = fields_;
-  return record;
 }
 
 }  // namespace lignum

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/reading/owned_record.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -46,17 +47,6 @@ class ReverseTail final : public Tail {
   void stop() override { stopped_ = true; }
 
  private:
-  struct Owned {
-    explicit Owned(const ReadRecord& record);
-    std::string stream;
-    std::vector<std::byte> key;
-    std::vector<std::byte> value;
-    std::vector<Field> fields;
-    // Its views are set by show().
-    ReadRecord record;
-    std::size_t bytes = 0;
-  };
-
   // Opens the next window backwards or, at first, a tail of the newest record.
   [[nodiscard]] Result<void> open_window();
   // There is nothing older to show.
@@ -65,7 +55,6 @@ class ReverseTail final : public Tail {
   void close_window(bool too_large);
   // Keeps a record of the window. False if the window has too many.
   [[nodiscard]] bool take(const ReadRecord& record);
-  [[nodiscard]] ReadRecord show(const Owned& owned);
 
   Client& client_;
   TailOptions options_;
@@ -77,9 +66,9 @@ class ReverseTail final : public Tail {
   std::optional<TimeUs> newest_;
   TimeUs span_;
   std::unique_ptr<Tail> window_;
-  std::vector<Owned> records_;
+  std::vector<OwnedRecord> records_;
   std::size_t bytes_ = 0;
-  std::optional<Owned> shown_;
+  std::optional<OwnedRecord> shown_;
   std::vector<FieldView> fields_;
   bool everything_read_ = false;
   bool stopped_ = false;

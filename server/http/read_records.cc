@@ -23,6 +23,7 @@
 #include "net/client/tail_cursor.h"
 #include "net/intake/record_json.h"
 #include "net/query/query.h"
+#include "net/reading/event_time_tail.h"
 #include "net/reading/pattern_tail.h"
 #include "net/reading/reverse_tail.h"
 #include "net/reading/search_hint.h"
@@ -174,6 +175,9 @@ Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish) {
                   fmt::format("no stream matches '{}'", fmt::join(wish.names, ",")));
     }
     for (const auto& [name, id] : chosen) wish.options.streams.push_back(name);
+  }
+  if (wish.event_order) {
+    return EventTimeTail::open(client, std::move(wish.options), *wish.event_order, wall_time());
   }
   if (wish.reverse) return open_backwards(client, std::move(wish));
   return client.tail(std::move(wish.options));
@@ -332,11 +336,30 @@ Replied give_search_hint(const Backend& backend, Exchange& exchange) {
   return Reply{.body = boost::json::serialize(body) + "\n"};
 }
 
-namespace {
-
 TimeUs wall_time() {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+}
+
+namespace {
+
+Result<void> set_order(const Request& request, RecordWish& wish) {
+  const std::string order = request.parameter("order").value_or("append-time");
+  if (order == "append-time") return {};
+  if (order != "event-time") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("order: '{}' must be append-time or event-time", order));
+  }
+  TRY_ASSIGN(cursor, request.flag("cursor"));
+  const bool resumes = wish.options.start.kind == TailStart::Kind::kCursor;
+  if (wish.options.follow || cursor || resumes || request.parameter("last")) {
+    return fail(Errc::kInvalidArgument,
+                "order=event-time needs a fixed range; use since, until, limit and reverse instead "
+                "of follow, cursor, after and last");
+  }
+  TRY_ASSIGN(limit, request.number("limit"));
+  wish.event_order = {.newest_first = wish.reverse, .limit = limit};
+  return {};
 }
 
 }  // namespace
@@ -344,7 +367,7 @@ TimeUs wall_time() {
 Replied read_records(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
-                                "follow", "shard", "from", "cursor", "after"}));
+                                "order", "follow", "shard", "from", "cursor", "after"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   const std::string by = request.parameter("by").value_or("event");
@@ -353,6 +376,7 @@ Replied read_records(const Backend& backend, Exchange& exchange) {
   }
   TRY_ASSIGN(wish,
              record_wish(request, wall_time(), by == "append" ? TimeOf::kAppend : TimeOf::kEvent));
+  TRY(set_order(request, wish));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
   std::optional<Follower> follower;

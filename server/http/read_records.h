@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/reading/event_time_tail.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
@@ -27,6 +28,8 @@ struct RecordWish {
   TailOptions options;
   // The newest first.
   bool reverse = false;
+  // Set if the records are ordered by event time, not by append time.
+  std::optional<EventTimeTail::Order> event_order = std::nullopt;
 };
 
 // Whose time `since` and `until` are.
@@ -78,6 +81,9 @@ class RecordSender {
   bool stalled_ = false;
   std::chrono::steady_clock::time_point signed_at_ = std::chrono::steady_clock::now();
 };
+
+// The wall clock.
+[[nodiscard]] TimeUs wall_time();
 
 // If the item is a gap of records that are lost or damaged, rather than deleted: a sentence about
 // it.

@@ -167,6 +167,26 @@ def check_views(page):
             page.expect(f"RegExp({json.dumps(part)}).test(texts('body')[0])", part in shown)
 
 
+def check_order_by_event_time(page):
+    """The backlog of an agent arrives late. A page of records ends within one second."""
+    for host in "ba":
+        append(page.node, "backlog", [{"time": f"2026-12-01T10:00:{n // 70:02}Z", "msg": f"{n // 70} {host}{n:03}"}
+                                      for n in range(420)])
+    page.show(f"#streams=backlog{PAST}")
+    page.expect("loadedRecords()[70]?.msg", "1 b070")
+    page.click("#when")
+    page.click("#order [value=event-time]")
+    page.expect("loadedRecords()[70]?.msg", "0 a000")
+    page.expect("location.hash.includes('order=event-time')")
+    wanted = [f"{second} {host}{n:03}" for second in range(6) for host in "ba" for n in range(70 * second, 70 * second + 70)]
+    page.expect("(readNewer(), reach.bottom)", "end")
+    page.expect("loadedRecords().map(record => record.msg)", wanted)
+    page.show("#streams=backlog")
+    page.click("#when")
+    page.click("#order [value=event-time]")
+    page.expect("[isLive(), isByEventTime()]", [False, True])
+
+
 def check_values(page):
     page.show(f"#streams=web{PAST}")
     page.open_field("status")

@@ -1,0 +1,33 @@
+#pragma once
+
+// A copy of a record, for readers that return records in another order than they arrive.
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "net/client/client.h"
+
+namespace lignum {
+
+// A ReadRecord together with the data that its views refer to.
+class OwnedRecord {
+ public:
+  explicit OwnedRecord(const ReadRecord& record);
+
+  // The result is valid until this object or `fields` is changed or moved.
+  [[nodiscard]] ReadRecord view(std::vector<FieldView>& fields) const;
+  // The approximate memory that the copy takes.
+  [[nodiscard]] std::size_t bytes() const { return bytes_; }
+
+ private:
+  std::string stream_;
+  std::vector<std::byte> key_;
+  std::vector<std::byte> value_;
+  std::vector<Field> fields_;
+  // Its views are stale; view() replaces them.
+  ReadRecord record_;
+  std::size_t bytes_ = 0;
+};
+
+}  // namespace lignum
