@@ -176,6 +176,7 @@ lignum_library(lignum_http
     http/exchange.cc
     http/gate.cc
     http/http_service.cc
+    http/loki_parameters.cc
     http/loki_range.cc
     http/read_records.cc
     http/backend.cc
@@ -183,6 +184,7 @@ lignum_library(lignum_http
     http/request.cc
     http/routes.cc
     http/streams.cc
+    http/tenants.cc
     http/user_client.cc
     http/workers.cc
   APART

@@ -33,6 +33,7 @@
 #include "server/http/http_door.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "server/http/tenants.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {
@@ -245,7 +246,13 @@ Replied append_records(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(mark, mark_of(request));
   TRY_ASSIGN(create, request.flag("create", true));
   TRY_ASSIGN(body, take_content(request, HttpDoor::kBodyBytesMax));
+  TRY_ASSIGN(tenant, writing_tenant(request));
+  // Records that are cut into parts need room for this field.
+  if (tenant) options.fields.push_back({.name = std::string(kTenantField), .value = *tenant});
   TRY_ASSIGN(records, read_body(body, request.media_type(), std::move(options)));
+  for (Record& record : records) {
+    if (tenant) set_tenant(*tenant, record);
+  }
   TRY(backend.streams.find(stream, create, backend.client));
   if (records.empty()) return acknowledged(0, {}, false);
   std::uint64_t bytes = 0;

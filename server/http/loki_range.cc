@@ -3,78 +3,78 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
-#include <iterator>
+#include <cstdlib>
+#include <functional>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/query/counting.h"
 #include "net/query/query.h"
-#include "net/reading/reverse_tail.h"
+#include "net/reading/event_time_tail.h"
 #include "net/reading/stream_choice.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/http/exchange.h"
 #include "server/http/formats/logql.h"
 #include "server/http/formats/logql_stages.h"
 #include "server/http/formats/loki_labels.h"
 #include "server/http/formats/loki_replies.h"
-#include "server/http/http_door.h"
-#include "server/http/request.h"
+#include "server/http/loki_parameters.h"
+#include "server/http/read_records.h"
 
 namespace lignum::server::http {
 
 namespace {
 
-constexpr TimeUs kSecond = 1'000'000;
+constexpr TimeNs kNanosPerMs = 1'000'000;
 
-// Numbers are nanoseconds, or seconds with or without a fraction.
-Result<TimeUs> loki_time(std::string_view name, const std::string& text, TimeUs now) {
-  constexpr double kSecondsMax = 1e11;
-  double number = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, number);
-  if (error == std::errc{} && end == last && number >= 0 && number < kSecondsMax * 1e9) {
-    return static_cast<TimeUs>(number < kSecondsMax ? number * kSecond : number / 1000);
-  }
-  const auto time = parse_time(text, now);
-  if (time) return *time;
-  return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
+std::int64_t divide_up(std::int64_t value, std::int64_t divisor) {
+  return value / divisor + (value % divisor > 0 ? 1 : 0);
+}
+
+// Clients page by timestamp, and cannot get past a whole page of equal ones. So a record without
+// nanoseconds of its own gets them from its offset.
+std::uint32_t nanos_of(const ReadRecord& record) {
+  return record.event_nanos.value_or(
+      static_cast<std::uint32_t>(record.offset.value() % kNanosPerMs));
+}
+
+TimeNs loki_timestamp(const ReadRecord& record) {
+  constexpr TimeMs kMax = std::numeric_limits<TimeNs>::max() / kNanosPerMs - 1;
+  return std::clamp(record.event_time, -kMax, kMax) * kNanosPerMs + nanos_of(record);
+}
+
+// The result has no streams if the query selects none.
+Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
+                                      const LokiRange& range) {
+  TRY_ASSIGN(streams, loki_streams(client, query));
+  // Records with a time in the future are in the log already.
+  const TimeUs since = first_append_of(std::min(range.start, wall_time()));
+  TailOptions options{.streams = std::move(streams),
+                      .start = {.kind = TailStart::Kind::kTime, .time = since},
+                      .skip_gaps = true};
+  TRY_ASSIGN(wanted, query::Query::parse(query.query));
+  wanted.apply_to(options);
+  TRY(restrict_to(event_range_text(divide_up(range.start, 1000), divide_up(range.end, 1000)),
+                  options));
+  return options;
 }
 
 }  // namespace
 
-Result<void> take_form(Request& request) {
-  if (request.method != "POST") return {};
-  TRY_ASSIGN(body, take_content(request, HttpDoor::kHeaderBytesMax));
-  Request form;
-  TRY(set_target(form, "/?" + body));
-  std::ranges::move(form.parameters, std::back_inserter(request.parameters));
-  return {};
-}
-
-Result<LokiRange> loki_range(const Request& request) {
-  const auto clock = std::chrono::system_clock::now().time_since_epoch();
-  const TimeUs now = std::chrono::duration_cast<std::chrono::microseconds>(clock).count();
-  LokiRange range{.start = now - 3600 * kSecond, .end = now};
-  const auto at = request.parameter("time");
-  if (const auto end = at ? at : request.parameter("end")) {
-    TRY_ASSIGN(time, loki_time("end", *end, now));
-    range = {.start = time - 3600 * kSecond, .end = time};
-  }
-  if (const auto start = request.parameter("start")) {
-    TRY_ASSIGN(time, loki_time("start", *start, now));
-    range.start = time;
-  }
-  if (range.start <= range.end) return range;
-  return fail(Errc::kInvalidArgument, "start is after end");
+LokiRange event_times_of(const TimestampRange& range) {
+  return {.start = -divide_up(-range.start, kNanosPerMs) * 1000,
+          .end = divide_up(range.end, kNanosPerMs) * 1000};
 }
 
 Result<LokiQuery> loki_query(Client& client, std::string_view text) {
@@ -103,42 +103,102 @@ Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& q
 
 Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& query,
                                              const LokiRange& range, LokiReading reading) {
-  TRY_ASSIGN(streams, loki_streams(client, query));
-  if (streams.empty()) return nullptr;
-  std::string text = query.query.empty() ? "" : "(" + query.query + ")";
-  text += " " + since_text(range.start) + " " + until_text(range.end);
-  TRY_ASSIGN(wanted, query::Query::parse(text));
-  const TimeUs since = first_append_of(range.start);
-  TailOptions options{.streams = std::move(streams),
-                      .start = {.kind = TailStart::Kind::kTime, .time = since},
-                      .skip_gaps = true};
-  wanted.apply_to(options);
+  TRY_ASSIGN(options, loki_tail_options(client, query, range));
+  if (options.streams.empty()) return nullptr;
   options.count = std::move(reading.count);
-  if (!reading.backward) return client.tail(std::move(options));
-  return std::make_unique<ReverseTail>(client, std::move(options),
-                                       ReverseTail::Range{.since = since}, since);
+  return client.tail(std::move(options));
 }
 
-void LokiLines::add(const ReadRecord& record) {
+std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record) {
   LokiRow row{.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
               .labels = LokiLabels(record)};
-  if (!query_.run_stages(row)) return;
-  bytes_ += row.line.size();
-  for (const LokiLabel& label : row.labels.all()) bytes_ += label.name.size() + label.value.size();
-  // Loki tells the lines of one millisecond apart.
-  const auto apart = static_cast<std::int64_t>(record.offset.value() % 1'000'000);
-  lines_.push_back({.time = record.event_time * 1'000'000 + apart, .row = std::move(row)});
+  if (!query.run_stages(row)) return std::nullopt;
+  return LokiLine{.time = loki_timestamp(record), .row = std::move(row)};
 }
 
-void LokiLines::clear() {
-  lines_.clear();
-  bytes_ = 0;
+std::size_t loki_line_bytes(const LokiLine& line) {
+  std::size_t bytes = line.row.line.size();
+  for (const LokiLabel& label : line.row.labels.all()) {
+    bytes += label.name.size() + label.value.size();
+  }
+  return bytes;
 }
 
-LabelStyle label_style(const Request& request) {
-  const bool categorized =
-      request.header("x-loki-response-encoding-flags").contains("categorize-labels");
-  return categorized ? LabelStyle::kCategorized : LabelStyle::kMerged;
+Result<void> LokiReader::drain(Tail& tail, const std::function<bool(const Tail::Item&)>& visit) {
+  constexpr std::chrono::milliseconds kItemWait{250};
+  while (exchange_.is_open()) {
+    TRY_ASSIGN(item, tail.next(kItemWait));
+    if (auto text = unreadable_text(item); text && warnings_.insert(*std::move(text)).second) {
+      gaps_.push_back(std::get<Gap>(item));
+    }
+    if (std::holds_alternative<Tail::End>(item) || !visit(item)) return {};
+  }
+  return fail(Errc::kUnavailable,
+              "the node stopped before the answer was complete; ask another node");
+}
+
+Result<void> LokiReader::each_line(const LokiQuery& query, const Selection& selection,
+                                   const std::function<bool(LokiLine)>& visit) {
+  TRY_ASSIGN(options, loki_tail_options(client_, query, event_times_of(selection.range)));
+  if (options.streams.empty()) return {};
+  const auto nanos = [&](const ReadRecord& record) -> std::optional<std::uint32_t> {
+    const TimeNs time = loki_timestamp(record);
+    const bool wanted = time >= selection.range.start && time < selection.range.end &&
+                        (!selection.filter || selection.filter(record)) &&
+                        (query.stages.empty() || loki_line(query, record));
+    return wanted ? std::optional(nanos_of(record)) : std::nullopt;
+  };
+  TRY_ASSIGN(tail,
+             EventTimeTail::open(
+                 client_, std::move(options),
+                 {.newest_first = selection.backward, .limit = selection.limit, .nanos = nanos},
+                 wall_time()));
+  return drain(*tail, [&](const Tail::Item& item) {
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    auto line = record == nullptr ? std::nullopt : loki_line(query, *record);
+    return !line || visit(*std::move(line));
+  });
+}
+
+Result<std::vector<LokiLine>> LokiReader::lines(const LokiQuery& query, Selection selection,
+                                                TimeNs interval) {
+  constexpr std::size_t kLinesBytesMax = std::size_t{64} << 20;
+  const std::optional<std::uint64_t> limit = selection.limit;
+  if (interval > 0) selection.limit.reset();
+  std::vector<LokiLine> found;
+  std::size_t bytes = 0;
+  TRY(each_line(query, selection, [&](LokiLine line) {
+    if (!found.empty() && std::abs(line.time - found.back().time) < interval) return true;
+    if (bytes >= kLinesBytesMax) {
+      warnings_.insert(
+          fmt::format("the result was cut after {} lines because they exceed {} MiB; "
+                      "continue at the timestamp of the last one",
+                      found.size(), kLinesBytesMax >> 20U));
+      return false;
+    }
+    bytes += loki_line_bytes(line);
+    found.push_back(std::move(line));
+    return found.size() != limit;
+  }));
+  return found;
+}
+
+Result<void> LokiReader::each_count(const LokiQuery& query, const TimestampRange& range,
+                                    const CountBy& by,
+                                    const std::function<void(const Counts&)>& visit) {
+  TRY_ASSIGN(tail, open_loki_tail(client_, query, event_times_of(range), {.count = by}));
+  if (tail == nullptr) return {};
+  return drain(*tail, [&](const Tail::Item& item) {
+    visit(query::counts_in(by, item));
+    return true;
+  });
+}
+
+Reply LokiReader::reply(Result<std::string> body) {
+  if (body) return {.body = loki_with_warnings(*std::move(body), warnings_)};
+  Reply failure = reply_to(body.error());
+  failure.body = loki_error(body.error());
+  return failure;
 }
 
 }  // namespace lignum::server::http

@@ -1,26 +1,33 @@
-// The live mode of Grafana, and `logcli query --tail`.
+// Loki's endpoint /tail: the live mode of Grafana, and `logcli query --tail`.
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail_cursor.h"
 #include "net/query/query.h"
 #include "net/reading/pattern_tail.h"
 #include "raft/base/error.h"
-#include "raft/base/types.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/formats/logql.h"
 #include "server/http/formats/loki_replies.h"
+#include "server/http/loki_parameters.h"
 #include "server/http/loki_range.h"
+#include "server/http/read_records.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/web_socket.h"
@@ -29,37 +36,18 @@ namespace lignum::server::http {
 
 namespace {
 
-constexpr std::chrono::milliseconds kWait{250};
-// Lines that arrive together leave together.
-constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
-constexpr std::uint64_t kEarlierLines = 100;
-constexpr std::uint64_t kEarlierLinesMax = 5'000;
-// Of the clocks of nodes.
-constexpr TimeUs kDifferenceMax = 5'000'000;
-
-// When the first of the newest `count` lines was appended.
-Result<std::optional<TimeUs>> start_of_newest(Client& client, Exchange& exchange,
-                                              const LokiQuery& query, const LokiRange& range,
-                                              std::uint64_t count) {
-  std::optional<TimeUs> start;
-  if (count == 0) return start;
-  TRY_ASSIGN(tail, open_loki_tail(client, query, range, {.backward = true}));
-  while (tail != nullptr && count > 0 && exchange.is_open()) {
-    TRY_ASSIGN(item, tail->next(kWait));
-    if (std::holds_alternative<Tail::End>(item)) break;
-    if (const auto* record = std::get_if<ReadRecord>(&item)) {
-      start = record->append_time;
-      --count;
-    }
-  }
-  return start;
+Result<std::chrono::seconds> delay_of(const Request& request) {
+  constexpr std::uint64_t kDelayMax = 5;
+  TRY_ASSIGN(given, request.number("delay_for"));
+  const std::uint64_t seconds = given.value_or(0);
+  if (seconds <= kDelayMax) return std::chrono::seconds(seconds);
+  return fail(Errc::kInvalidArgument,
+              fmt::format("delay_for: {} is above the maximum of {} seconds", seconds, kDelayMax));
 }
 
-// One tail for old and new lines, so that none between them is left out or comes twice.
-Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const LokiQuery& query,
-                                                    TimeUs start) {
+Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const LokiQuery& query) {
   TailOptions options{.streams = {},
-                      .start = {.kind = TailStart::Kind::kTime, .time = start},
+                      .start = {.kind = TailStart::Kind::kLatest},
                       .follow = true,
                       .skip_gaps = true};
   TRY_ASSIGN(wanted, query::Query::parse(query.query));
@@ -73,39 +61,119 @@ Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const LokiQu
                            [](std::string_view /*line*/) {});
 }
 
-void send_lines(WebSocket& socket, Tail& tail, const LokiQuery& query, LabelStyle style) {
-  LokiLines lines(query);
-  while (socket.is_open()) {
-    const auto item = tail.next(lines.empty() ? kWait : std::chrono::milliseconds(0));
-    if (!item) return socket.close(item.error().message());
-    if (const auto* record = std::get_if<ReadRecord>(&*item)) lines.add(*record);
-    const bool more = std::holds_alternative<ReadRecord>(*item) && lines.bytes() < kPieceBytes;
-    if (!more && !lines.empty()) {
-      socket.send(loki_live_lines(lines.all(), style));
-      lines.clear();
-    }
-    if (std::holds_alternative<Tail::End>(*item)) return socket.close("the node is stopping");
-  }
+// Returns the newest lines before the start of `live`, the oldest first. So no line is sent twice.
+Result<std::vector<LokiLine>> earlier_lines(LokiReader& reader, const LokiQuery& query,
+                                            const Tail& live, LokiReader::Selection selection) {
+  const std::string cursor = live.cursor();
+  if (cursor.empty()) return {};
+  TRY_ASSIGN(starts, net::parse_cursor(cursor));
+  selection.filter = [&starts](const ReadRecord& record) {
+    const auto start = starts.find({.stream = record.stream_id, .shard = record.shard});
+    return start != starts.end() && record.offset < start->second.offset;
+  };
+  TRY_ASSIGN(lines, reader.lines(query, std::move(selection)));
+  std::ranges::reverse(lines);
+  return lines;
 }
+
+// Sends the lines of a live tail. It holds each line until its timestamp, or else its arrival, is
+// `delay` ago, so that late lines can be sorted in.
+class LiveSender {
+ public:
+  // The socket outlives it.
+  LiveSender(WebSocket& socket, LabelStyle style, std::chrono::seconds delay)
+      : socket_(socket), style_(style), delay_(std::chrono::nanoseconds(delay).count()) {}
+
+  // Blocks until the client is gone or the tail ends.
+  void run(Tail& tail, const LokiQuery& query) {
+    constexpr std::chrono::milliseconds kIdleWait{100};
+    // Lines that arrive together are sent together, unless they keep arriving.
+    constexpr std::size_t kItemsPerMessage = 1000;
+    std::size_t items = 0;
+    while (socket_.is_open()) {
+      const auto item = tail.next(items == 0 ? kIdleWait : std::chrono::milliseconds(0));
+      if (!item || std::holds_alternative<Tail::End>(*item)) {
+        send_due(0);
+        return socket_.close(item ? "the node is stopping" : item.error().message());
+      }
+      take(*item, query);
+      if (std::holds_alternative<Tail::Idle>(*item) || ++items == kItemsPerMessage ||
+          bytes_ > kHeldBytesMax) {
+        send_due(kHeldBytesMax / 2);
+        items = 0;
+      }
+    }
+  }
+
+  void send_gap(const Gap& gap) { socket_.send(loki_live_gap(gap, wall_time() * 1000)); }
+
+ private:
+  // Beyond it lines are sent before they are due.
+  static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
+
+  void take(const Tail::Item& item, const LokiQuery& query) {
+    if (const auto* const gap = std::get_if<Gap>(&item); gap && query.selects(gap->stream)) {
+      send_gap(*gap);
+    }
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    auto line = record == nullptr ? std::nullopt : loki_line(query, *record);
+    if (!line) return;
+    bytes_ += sizeof(LokiLine) + loki_line_bytes(*line);
+    const TimeNs due = std::min(line->time, wall_time() * 1000) + delay_;
+    held_.emplace(due, *std::move(line));
+  }
+
+  // Sends the lines that are due, and as many others as it takes to hold at most `bytes_max`.
+  void send_due(std::size_t bytes_max) {
+    const TimeNs now = wall_time() * 1000;
+    std::vector<LokiLine> lines;
+    while (!held_.empty() && (held_.begin()->first <= now || bytes_ > bytes_max)) {
+      lines.push_back(std::move(held_.extract(held_.begin()).mapped()));
+      bytes_ -= sizeof(LokiLine) + loki_line_bytes(lines.back());
+    }
+    if (!lines.empty()) socket_.send(loki_live_lines(lines, style_));
+  }
+
+  WebSocket& socket_;
+  const LabelStyle style_;
+  const TimeNs delay_;
+  // By the time at which they are due.
+  std::multimap<TimeNs, LokiLine> held_;
+  std::size_t bytes_ = 0;
+};
 
 }  // namespace
 
 Replied follow_loki_lines(const Backend& backend, Exchange& exchange) {
-  const Request& request = exchange.request();
-  TRY_ASSIGN(query, loki_query(backend.client, request.parameter("query").value_or("")));
-  if (query.metric) {
-    return fail(Errc::kInvalidArgument, "only lines can be followed, not numbers");
+  // Lines that exist already may have a timestamp in the future.
+  constexpr TimeNs kLastTimestamp = TimeNs{1} << 62U;
+  Request& request = exchange.request();
+  TRY(take_loki_parameters(request, {"query", "start", "since", "limit", "delay_for"}));
+  TRY_ASSIGN(start, loki_time(request, "start"));
+  TRY_ASSIGN(since, loki_duration(request, "since"));
+  if (!request.parameter("start")) {
+    start -= since.value_or(std::chrono::nanoseconds(std::chrono::hours(1))).count();
   }
-  TRY_ASSIGN(range, loki_range(request));
-  TRY_ASSIGN(limit, request.number("limit"));
+  TRY_ASSIGN(limit, loki_line_limit(request, "limit"));
+  TRY_ASSIGN(delay, delay_of(request));
+  TRY_ASSIGN(query, loki_query(backend.client, request.parameter("query").value_or("")));
+  if (query.metric) return fail(Errc::kInvalidArgument, "only lines can be followed, not numbers");
   const Follower follower;
   TRY(follower.check());
-  TRY_ASSIGN(start, start_of_newest(backend.client, exchange, query, range,
-                                    std::min(limit.value_or(kEarlierLines), kEarlierLinesMax)));
-  TRY_ASSIGN(tail,
-             open_live_tail(backend.client, query, start.value_or(range.end - kDifferenceMax)));
+  TRY_ASSIGN(tail, open_live_tail(backend.client, query));
+  LokiReader reader(backend.client, exchange);
+  TRY_ASSIGN(earlier,
+             earlier_lines(reader, query, *tail,
+                           {.range = {.start = start, .end = kLastTimestamp}, .limit = limit}));
   TRY_ASSIGN(socket, WebSocket::accept(exchange));
-  send_lines(*socket, *tail, query, label_style(request));
+  const LabelStyle style = label_style(request);
+  LiveSender sender(*socket, style, delay);
+  for (const Gap& gap : reader.gaps()) sender.send_gap(gap);
+  if (!earlier.empty()) {
+    socket->send(
+        loki_with_warnings(loki_live_lines(std::exchange(earlier, {}), style), reader.warnings()));
+  }
+  sender.run(*tail, query);
   return std::nullopt;
 }
 

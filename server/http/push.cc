@@ -21,6 +21,7 @@
 #include "net/client/asking_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
+#include "net/client/record_fields.h"
 #include "net/intake/record_intake.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
@@ -35,6 +36,7 @@
 #include "server/http/http_door.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "server/http/tenants.h"
 #include "server/http/user_client.h"
 #include "server/meta/stream_settings.h"
 #include "storage/format/compression.h"
@@ -183,15 +185,32 @@ Result<void> ContentAppend::wait() {
   return {};
 }
 
+// Puts the tenant, and the part of the time that is finer than a millisecond, before the fields.
+void stamp(const std::optional<std::string>& tenant, SentRecord& sent) {
+  constexpr std::int64_t kPerMs = 1'000'000;
+  if (tenant) set_tenant(*tenant, sent.record);
+  if (!sent.time_ns || *sent.time_ns < 0) return;
+  std::vector<Field>& fields = sent.record.fields;
+  fields.insert(fields.begin(), {.name = std::string(net::kNanosHeader),
+                                 .value = std::to_string(*sent.time_ns % kPerMs)});
+}
+
 // Fields that leave no room for the message become a part of it, which may be stored in parts.
+// Those of stamp() stay.
 void make_room(Record& record) {
   if (intake::RecordParts::check(record)) return;
-  for (const Field& field : record.fields) {
+  std::size_t kept = 0;
+  for (const std::string_view name : {net::kNanosHeader, kTenantField}) {
+    const bool stamped = kept < record.fields.size() && record.fields[kept].name == name &&
+                         record.fields[kept].value.size() <= kTenantBytesMax;
+    if (stamped) ++kept;
+  }
+  for (const Field& field : std::span(record.fields).subspan(kept)) {
     const std::string line = "\n" + field.name + "=" + field.value;
     const std::vector<std::byte> bytes = to_bytes(line);
     record.value.insert(record.value.end(), bytes.begin(), bytes.end());
   }
-  record.fields.clear();
+  record.fields.resize(kept);
 }
 
 using Streams = std::map<std::string, KnownStream, std::less<>>;
@@ -350,8 +369,12 @@ using ReadBody = Result<SentBatch> (*)(std::string_view body, Encoding encoding,
 Result<SentBatch> read_request(Request& request, Encoding encoding, ReadBody read) {
   TRY(request.check_parameters({}));
   TRY_ASSIGN(stream, chosen_stream(request));
+  TRY_ASSIGN(tenant, writing_tenant(request));
   TRY_ASSIGN(body, take_content(request, HttpDoor::kBodyBytesMax));
   auto batch = read(body, encoding, stream);
+  if (batch) {
+    for (SentRecord& sent : batch->records) stamp(tenant, sent);
+  }
   if (batch || encoding == Encoding::kJson || !body.starts_with('{')) return batch;
   return fail(batch.error().code(),
               "the body looks like JSON; send the header Content-Type: application/json");

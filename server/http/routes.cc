@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -15,6 +16,7 @@
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
+#include "server/http/tenants.h"
 
 namespace lignum::server::http {
 
@@ -46,15 +48,23 @@ constexpr std::array kRoutes = {
     route("GET", "/loki/api/v1/tail", Right::kLogin, follow_loki_lines),
     route("GET", "/loki/api/v1/labels", Right::kLogin, answer_loki_index),
     route("POST", "/loki/api/v1/labels", Right::kLogin, answer_loki_index),
+    route("GET", "/loki/api/v1/label", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/label/*/values", Right::kLogin, answer_loki_index),
+    route("POST", "/loki/api/v1/label/*/values", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/series", Right::kLogin, answer_loki_index),
     route("POST", "/loki/api/v1/series", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/index/stats", Right::kLogin, answer_loki_index),
+    route("POST", "/loki/api/v1/index/stats", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/index/volume", Right::kLogin, answer_loki_index),
+    route("POST", "/loki/api/v1/index/volume", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/index/volume_range", Right::kLogin, answer_loki_index),
+    route("POST", "/loki/api/v1/index/volume_range", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/detected_labels", Right::kLogin, answer_loki_index),
+    route("POST", "/loki/api/v1/detected_labels", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/detected_fields", Right::kLogin, answer_loki_index),
+    route("POST", "/loki/api/v1/detected_fields", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/detected_field/*/values", Right::kLogin, answer_loki_index),
+    route("POST", "/loki/api/v1/detected_field/*/values", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/patterns", Right::kLogin, answer_loki_index),
     route("GET", "/loki/api/v1/status/buildinfo", Right::kLogin, answer_loki_index),
     route("GET", "/v1/cluster", Right::kLogin, show_cluster),
@@ -82,6 +92,8 @@ std::string_view method_of(const Request& request) {
 
 Replied handle(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
+  TRY_ASSIGN(tenants, tenant_condition(request));
+  backend.client.restrict_tails(std::move(tenants));
   const std::string_view method = method_of(request);
   std::string allowed;
   for (const Route& each : kRoutes) {

@@ -15,6 +15,7 @@
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/reading/event_time_tail.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -111,6 +112,7 @@ Result<std::unique_ptr<Tail>> UserClient::tail(TailOptions options) {
   for (const std::string& stream : options.streams) {
     TRY(gate_.check(caller_, {.right = Right::kRead, .name = stream}, Rules::kNewest));
   }
+  TRY(restrict_to(tail_condition_, options));
   TRY_ASSIGN(tail, shell_->tail_for(user_, std::move(options)));
   return std::make_unique<UserTail>(std::move(tail), gate_, caller_);
 }

@@ -39,6 +39,9 @@ class UserClient final : public net::AskingClient {
   // kPermissionDenied if the caller may not append to the stream, whether that exists or not.
   [[nodiscard]] Result<void> check_append(std::string_view stream);
 
+  // Tails return and count only the records that match this query from now on. Empty: all records.
+  void restrict_tails(std::string condition) { tail_condition_ = std::move(condition); }
+
   // The streams that the caller may read: patterns choose among them.
   Result<std::vector<StreamDescription>> list_streams() override;
   // Those on which it has any right.
@@ -72,6 +75,7 @@ class UserClient final : public net::AskingClient {
   const Gate& gate_;
   const Caller& caller_;
   const std::string user_;
+  std::string tail_condition_;
   // The stream that was checked last. The rules may change during a request, which is short.
   std::string writable_;
 };

@@ -13,6 +13,7 @@ import tempfile
 import urllib.error
 import urllib.parse
 
+from loki_client import LiveTail, Loki
 from node import Node
 
 RECORDS = 300
@@ -38,7 +39,7 @@ def expect(what, found, wanted):
 
 
 def check(node, stream, lost):
-    for reverse in ("false", "true"):
+    for reverse in ("false", "true", "false&order=event-time", "true&order=event-time"):
         text = node.request(f"/v1/streams/{stream}/records?reverse={reverse}")
         lines = list(map(json.loads, text.splitlines()))
         gaps = {(line["gap"]["from"], line["gap"]["to"]) for line in lines if "gap" in line}
@@ -50,6 +51,15 @@ def check(node, stream, lost):
                   f'vector(0) unless sum(count_over_time({{stream="{stream}"}} |= "xx" [1m]))'):
         reply = node.request("/loki/api/v1/query_range?limit=1000&query=" + urllib.parse.quote(query))
         expect(query, json.loads(reply).get("warnings"), [sentence])
+    # Without an index, every one of these needs the damaged record.
+    selector = f'{{stream="{stream}"}}'
+    for path in ("labels", "label/host/values", "series", "index/stats", "index/volume", "index/volume_range",
+                 "detected_labels", "detected_fields", "detected_field/host/values"):
+        more = {"line_limit": RECORDS} if path.startswith("detected_field") else {}
+        expect(path, Loki(node).get(path, query=selector, **more).get("warnings"), [sentence])
+    with LiveTail(node, query=selector, limit=RECORDS) as live:
+        expect("tail", [entry["labels"] for entry in live.message().get("dropped_entries", [])],
+               [{"stream": stream, "shard": "0", "offsets": f"{lost}-{lost}", "reason": "corrupt"}])
     # With a word, the nodes cannot count from their index.
     counts = f"/v1/streams/{stream}/counts?query=" + urllib.parse.quote('~"xx"')
     expect("chart", json.loads(node.request(counts + "&step=1s"))["complete"], False)
@@ -65,6 +75,7 @@ def check(node, stream, lost):
 def main():
     # In a packed segment hurt() would not find the records.
     os.environ["LOGD_PACK"] = "false"
+    os.environ["LOGD_FINDERS"] = "false"
     with tempfile.TemporaryDirectory() as root:
         node = Node(sys.argv[1], pathlib.Path(root))
         try:

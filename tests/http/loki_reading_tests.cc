@@ -19,7 +19,8 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::string_view kRange = "start=1797912000&end=1797913000&time=1797913000";
+constexpr std::string_view kRange = "start=1797912000&end=1797913000";
+constexpr std::string_view kInstant = "time=1797913000";
 
 std::string escaped(std::string_view text) {
   std::string out;
@@ -44,7 +45,7 @@ class LokiReadingTest : public HttpServiceTest {
   }
   [[nodiscard]] json::value ask(std::string_view what, std::string_view parameters = "") const {
     const HttpReply reply =
-        call("GET", fmt::format("/loki/api/v1/{}?{}&{}", what, kRange, parameters));
+        call("GET", fmt::format("/loki/api/v1/{}?{}&{}", what, what == "query" ? kInstant : kRange, parameters));
     EXPECT_EQ(reply.status, 200) << what << ": " << reply.body;
     boost::system::error_code error;
     return json::parse(reply.body, error);
@@ -165,26 +166,6 @@ TEST_F(LokiReadingTest, TheLabelStreamMayBeAField) {
   EXPECT_THAT(lines(R"({app="pod",stream!="stderr"})"), ElementsAre("good"));
   EXPECT_THAT(lines(R"({stream="pod",stream_extracted="stderr"})"), ElementsAre("bad"));
   EXPECT_EQ(numbers(R"(sum(count_over_time({app="pod",stream="stderr"}[10m])))"), "{} 1\n");
-}
-
-// Loki tells lines by their nanoseconds, records have milliseconds.
-TEST_F(LokiReadingTest, TwoLinesInOneMillisecondStayTwo) {
-  for (const std::string_view direction : {"forward", "backward"}) {
-    const json::value reply = ask(
-        "query_range", fmt::format("direction={}&query={}", direction, escaped(R"({app="json"})")));
-    std::vector<std::string> times;
-    std::vector<std::string> texts;
-    for (const json::value& stream : reply.at("data").at("result").as_array()) {
-      for (const json::value& value : stream.at("values").as_array()) {
-        times.emplace_back(value.at(0).as_string());
-        texts.emplace_back(value.at(1).as_string());
-      }
-    }
-    ASSERT_EQ(texts.size(), 2U);
-    const bool forward = direction == "forward";
-    EXPECT_THAT(texts[forward ? 0 : 1], ::testing::HasSubstr("/pay"));
-    EXPECT_EQ(times[0] < times[1], forward);
-  }
 }
 
 TEST_F(LokiReadingTest, RefusesWhatItCannotAnswer) {

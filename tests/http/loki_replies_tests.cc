@@ -131,7 +131,6 @@ TEST(LokiReplies, Names) {
 TEST(LokiReplies, Facts) {
   expect_json(loki_stats({.streams = 1, .chunks = 2, .bytes = 3, .entries = 4}),
               R"({"streams":1,"chunks":2,"bytes":3,"entries":4})");
-  expect_json(loki_no_patterns(), R"({"status":"success","data":[]})");
   const auto info = boost::json::parse(loki_build_info("3.0.0"));
   EXPECT_EQ(info.at("version"), "3.0.0");
   EXPECT_EQ(info.at("data").at("version"), "3.0.0");

@@ -7,6 +7,7 @@
 #include <charconv>
 #include <cmath>
 #include <cstddef>
+#include <cstdint>
 #include <iterator>
 #include <map>
 #include <set>
@@ -59,39 +60,6 @@ std::vector<DetectedField> listed(Fields fields) {
 }
 
 }  // namespace
-
-std::vector<DetectedField> detected_labels(std::span<const LokiRow> rows) {
-  constexpr std::size_t kFew = 20;
-  Fields fields;
-  for (const LokiRow& row : rows) {
-    for (const LokiLabel& label : row.labels.all()) fields[label.name].values.insert(label.value);
-  }
-  std::erase_if(fields, [&rows](const auto& field) {
-    const std::size_t values = field.second.values.size();
-    return field.first == "detected_level" || (values > kFew && values > rows.size() / 4);
-  });
-  return listed(std::move(fields));
-}
-
-std::vector<std::vector<Field>> label_sets(std::span<const LokiRow> rows) {
-  const std::vector<DetectedField> labels = detected_labels(rows);
-  std::map<std::string, std::vector<Field>> sets;
-  for (const LokiRow& row : rows) {
-    std::vector<Field> set;
-    std::string key;
-    for (const DetectedField& label : labels) {
-      const std::string_view value = row.labels.get(label.name);
-      if (value.empty()) continue;
-      set.push_back({.name = label.name, .value = std::string(value)});
-      key += label.name + '\0' + set.back().value + '\0';
-    }
-    sets.emplace(std::move(key), std::move(set));
-  }
-  std::vector<std::vector<Field>> out;
-  out.reserve(sets.size());
-  for (auto& [key, set] : sets) out.push_back(std::move(set));
-  return out;
-}
 
 std::vector<DetectedField> detected_fields(std::span<const LokiRow> rows) {
   const auto json = json_stage({});
@@ -253,6 +221,17 @@ std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style) {
   return fmt::format(R"({{{}"streams":{}}})", style_flags(style), streams_of(lines, style));
 }
 
+std::string loki_live_gap(const Gap& gap, std::int64_t now) {
+  const std::vector<Field> labels = {
+      {.name = "stream", .value = gap.stream},
+      {.name = "shard", .value = std::to_string(gap.shard.value())},
+      {.name = "offsets", .value = fmt::format("{}-{}", gap.from.value(), gap.to.value() - 1)},
+      {.name = "reason", .value = std::string(errc_name(gap.reason))}};
+  std::string out = R"({"streams":[],"dropped_entries":[{"labels":)";
+  add_labels(labels, out);
+  return out + fmt::format(R"(,"timestamp":"{}"}}]}})", now);
+}
+
 std::string loki_matrix(std::span<const LokiSeries> series) {
   std::string result;
   {
@@ -341,8 +320,6 @@ std::string loki_detected_values(std::span<const std::string> values) {
   add_texts(values, out);
   return out + '}';
 }
-
-std::string loki_no_patterns() { return R"({"status":"success","data":[]})"; }
 
 std::string loki_build_info(std::string_view version) {
   std::string members;

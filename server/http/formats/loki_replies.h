@@ -30,11 +30,6 @@ struct DetectedField {
   std::string parser;
 };
 
-// The labels that tell records apart: not those that are different in most records, such as the id
-// of a request.
-[[nodiscard]] std::vector<DetectedField> detected_labels(std::span<const LokiRow> rows);
-// The different combinations of these labels.
-[[nodiscard]] std::vector<std::vector<Field>> label_sets(std::span<const LokiRow> rows);
 // All labels, and those that `| json` or `| logfmt` find.
 [[nodiscard]] std::vector<DetectedField> detected_fields(std::span<const LokiRow> rows);
 
@@ -55,6 +50,9 @@ enum class LabelStyle : std::uint8_t {
 [[nodiscard]] std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style);
 // A message of `tail`, which has the new lines in the same form.
 [[nodiscard]] std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style);
+// A message of `tail` about records that cannot be sent. Their timestamps are unknown, so it has
+// `now`, in nanoseconds since 1970.
+[[nodiscard]] std::string loki_live_gap(const Gap& gap, std::int64_t now);
 
 struct LokiPoint {
   TimeMs time = 0;
@@ -92,11 +90,9 @@ struct LokiStats {
 // The reply to `detected_field/NAME/values`.
 [[nodiscard]] std::string loki_detected_values(std::span<const std::string> values);
 
-// The reply to `patterns`, which is always an empty list.
-[[nodiscard]] std::string loki_no_patterns();
 // The reply to `status/buildinfo`.
 [[nodiscard]] std::string loki_build_info(std::string_view version);
-// Adds sentences to the reply to a query. Grafana shows them beside the result.
+// Adds sentences to any reply. Grafana shows those of a query beside its result.
 [[nodiscard]] std::string loki_with_warnings(std::string reply,
                                              const std::set<std::string>& warnings);
 // The body of any reply with an error. Grafana shows the message.

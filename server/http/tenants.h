@@ -1,0 +1,34 @@
+#pragma once
+
+// What the header X-Scope-OrgID, with which clients of Loki name their tenant, does to writes and
+// reads (docs/loki.md#tenants).
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "server/http/request.h"
+
+namespace lignum::server::http {
+
+// The field that names the tenant of a record. Loki uses the same label.
+inline constexpr std::string_view kTenantField = "__tenant_id__";
+// As in Loki.
+inline constexpr std::size_t kTenantBytesMax = 150;
+
+// Returns the tenant that a request writes for. Returns nothing without the header, and for "fake",
+// which is Loki's name for no tenant. kInvalidArgument for several tenants or too long a name.
+[[nodiscard]] Result<std::optional<std::string>> writing_tenant(const Request& request);
+
+// Makes the tenant the first field of a record. A field that names another tenant gets the prefix
+// "original_", as in Loki.
+void set_tenant(const std::string& tenant, Record& record);
+
+// Returns a query (docs/query.md) for the records of the tenants that a request names, such as
+// "a|b". Empty without the header. kInvalidArgument for a name that is empty or too long.
+[[nodiscard]] Result<std::string> tenant_condition(const Request& request);
+
+}  // namespace lignum::server::http
