@@ -56,8 +56,7 @@ std::optional<CountBy> count_plan(const RangeAggregation& aggregation, const Met
   return by;
 }
 
-Result<void> add_counts(const CountBy& by, const Counts& counts, std::string_view stream,
-                        RangeSamples& samples) {
+Result<void> add_counts(const CountBy& by, const Counts& counts, RangeSamples& samples) {
   for (const auto& [group, lines] : counts.records) {
     std::vector<FieldView> fields;
     const auto add_field = [&](std::string_view name, const std::optional<std::string>& value) {
@@ -66,7 +65,7 @@ Result<void> add_counts(const CountBy& by, const Counts& counts, std::string_vie
     };
     add_field(by.field, group.value);
     add_field(by.second_field, group.second_value);
-    const ReadRecord any{.stream = stream, .level = group.level, .fields = fields};
+    const ReadRecord any{.stream = counts.stream, .level = group.level, .fields = fields};
     TRY(samples.add(group.time, LokiLabels(any), lines));
   }
   return {};
@@ -94,19 +93,9 @@ class LokiSampler {
         return record == nullptr ? Result<void>() : samples.add(query, *record);
       });
     }
-    const auto count = [&](std::string_view stream) {
-      return visit(query, range, by, [&](const Tail::Item& item) {
-        return add_counts(*by, query::counts_in(*by, item), stream, samples);
-      });
-    };
-    if (!aggregation.by || !aggregation.by->keeps("stream")) return count("");
-    // Counts do not say which stream they are of.
-    TRY_ASSIGN(streams, loki_streams(client_, query));
-    for (const std::string& stream : streams) {
-      query.streams = {stream};
-      TRY(count(stream));
-    }
-    return {};
+    return visit(query, range, by, [&](const Tail::Item& item) {
+      return add_counts(*by, query::counts_in(*by, item), samples);
+    });
   }
 
  private:

@@ -45,7 +45,8 @@ class LokiReadingTest : public HttpServiceTest {
   }
   [[nodiscard]] json::value ask(std::string_view what, std::string_view parameters = "") const {
     const HttpReply reply =
-        call("GET", fmt::format("/loki/api/v1/{}?{}&{}", what, what == "query" ? kInstant : kRange, parameters));
+        call("GET", fmt::format("/loki/api/v1/{}?{}&{}", what, what == "query" ? kInstant : kRange,
+                                parameters));
     EXPECT_EQ(reply.status, 200) << what << ": " << reply.body;
     boost::system::error_code error;
     return json::parse(reply.body, error);
