@@ -83,7 +83,7 @@ std::optional<double> seconds_of(std::string_view text, std::span<const Unit> un
 
 std::optional<double> bytes_of(std::string_view text) {
   std::string digits(take_span(text, "0123456789.,"));
-  std::erase(digits, ',');
+  digits.erase(std::ranges::remove(digits, ',').begin(), digits.end());
   const auto number = float_of(digits);
   if (!number) return std::nullopt;
   take_span(text, " \t");
