@@ -116,7 +116,8 @@ class LokiSampler {
     TRY_ASSIGN(tail, open_loki_tail(client_, query, range, {.count = by}));
     while (tail != nullptr) {
       if (!exchange_.is_open()) {
-        return fail(Errc::kCancelled, "the request ended before all lines were counted");
+        return fail(Errc::kUnavailable,
+                    "the node stopped before all lines were counted; ask another node");
       }
       TRY_ASSIGN(item, tail->next(kWait));
       if (std::holds_alternative<Tail::End>(item)) break;

@@ -18,7 +18,7 @@ namespace lignum::server::http {
 
 // Returns the series of a query that has a metric, with points at range.start, one `step` later and
 // so on, up to and including range.end. Blocks until all is counted, or `exchange` is closed.
-// Fails like evaluate_metric() and like a tail; kCancelled if `exchange` is closed.
+// Fails like evaluate_metric() and like a tail; kUnavailable if `exchange` is closed.
 // Adds a sentence to `warnings` for records that cannot be read.
 [[nodiscard]] Result<std::vector<LokiSeries>> loki_metric(const Backend& backend,
                                                           Exchange& exchange,

@@ -123,6 +123,17 @@ def check_alerts(node, lines):
         sys.exit(f"1 + 1: {scalar}")
 
 
+def check_order_within_a_millisecond(node):
+    values = [[f"{START}00000{n}", f"n={n}"] for n in (2, 3, 1)]
+    streams = [{"stream": {"job": "close", "host": line}, "values": [[at, line]]} for at, line in values]
+    node.request("/loki/api/v1/push", json.dumps({"streams": streams}).encode(),
+                 {"Content-Type": "application/json"})
+    for function, wanted in (("first_over_time", 1), ("last_over_time", 3)):
+        found = answer(node, function + '({job="close"} | logfmt | unwrap n [1m]) by ()', [START + 1000])
+        if list(found.values()) != [wanted]:
+            sys.exit(f"{function}: {found}, but expected {wanted}")
+
+
 def main():
     rng = random.Random(1)
     with tempfile.TemporaryDirectory() as root:
@@ -132,6 +143,7 @@ def main():
             for _ in range(300):
                 check_random_query(node, rng, lines)
             check_alerts(node, lines)
+            check_order_within_a_millisecond(node)
         finally:
             node.stop()
 

@@ -199,7 +199,8 @@ Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record)
     row.number = static_cast<double>(has_stages ? row.line.size() : record.value.size());
   }
   slice.summary = NumberSummary::of(row.number);
-  slice.chosen.arrival = ++arrivals_;
+  // Within a millisecond, the nanoseconds decide first.
+  slice.chosen.arrival = std::uint64_t{record.event_nanos.value_or(0)} << 40U | ++arrivals_;
   slice.chosen.value = row.number;
   return insert(row.labels, slice);
 }
