@@ -21,6 +21,9 @@ if(PYTHON3 AND TARGET logd)
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/loki_api_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${checks})
     set_tests_properties(http_loki_${name} PROPERTIES LABELS "http;e2e" TIMEOUT 180)
   endforeach()
+  add_test(NAME http_reference
+    COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(http_reference PROPERTIES LABELS "http;e2e;proof" TIMEOUT 600)
 endif()
 # As for server/http/web_socket.cc.
 set_source_files_properties(http_service_tests.cc PROPERTIES
