@@ -245,8 +245,8 @@ class Durability(KafkaCase):
         self.logctl("backup", "create", self.folder / "backups")
         restored = self.folder / "restored"
         restored.mkdir()
-        subprocess.run([self.programs / "logd", "restore", "--data", restored / "data",
-                        self.folder / "backups", "--old-cluster-is-gone"], check=True, capture_output=True, timeout=60)
+        subprocess.run([self.programs / "logd", "restore", self.folder / "backups", "--data",
+                        restored / "data"], check=True, capture_output=True, timeout=60)
         check(self.start_node(restored))
 
 
