@@ -13,7 +13,7 @@ import time
 
 sys.path.append(str(pathlib.Path(__file__).parents[1] / "http"))
 from node import Node  # noqa: E402
-from node_case import wait_until  # noqa: E402
+from http_case import wait_until  # noqa: E402
 
 LOCK_RULE = ("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
              "<Mode>COMPLIANCE</Mode><Days>{}</Days></DefaultRetention></Rule></ObjectLockConfiguration>")
@@ -168,12 +168,14 @@ class Policies:
         self.restore(url, 0, f"restored {self.records:,} records")
         for path in objects:
             self.s3("DELETE", path)
+        # Other objects fill the first page of the listing.
+        self.s3("PUT", objects[0].rsplit("/", 2)[0] + "/backups/0[1000-2009]", "--data", "x")
         self.backup("ls", url, 0, "deleted, but its versions are complete")
         self.backup("verify", url, 0, "7 of 7 backups can be restored")
         self.restore(url, 0, f"restored {self.records:,} records")
         AmazonProxy.denied = "versions="
         self.backup("ls", url, 3, "s3:ListBucketVersions")
-        self.restore(url, 3, "s3:ListBucketVersions")
+        self.restore(url, 7, "s3:ListBucketVersions")
         # The next backup needs no old version.
         self.create(url)
         self.restore(url, 0, f"restored {self.records:,} records")
@@ -196,7 +198,7 @@ class Policies:
         AmazonProxy.archived = {f"/{bundle}"}
         self.backup("ls", url, 7, "damaged", "archive storage class")
         self.backup("verify", url, 7, "restore-object")
-        self.restore(url, 1, "restore-object", more=["--dry-run"])
+        self.restore(url, 7, "restore-object", more=["--dry-run"])
         self.create(url, "moves objects to an archive storage class")
         self.restore(url, 0, f"restored {self.records:,} records")
         AmazonProxy.rules, AmazonProxy.archived = rule("", expire), set()

@@ -12,7 +12,7 @@ import subprocess
 import time
 import unittest
 
-from node_case import NodeCase, code_blocks, main, wait_until
+from http_case import HttpCase, code_blocks, main, wait_until
 
 DAY = 86400
 AUTHORITY = "[ca]\ndefault_ca=d\n[d]\ndatabase=index\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\n" \
@@ -20,7 +20,7 @@ AUTHORITY = "[ca]\ndefault_ca=d\n[d]\ndatabase=index\nserial=serial\nnew_certs_d
 
 
 @unittest.skipUnless(shutil.which("openssl"), "openssl is not installed")
-class Certificate(NodeCase):
+class Certificate(HttpCase):
     @classmethod
     def openssl(cls, command):
         return subprocess.run(["openssl", *command.split()], cwd=cls.folder, capture_output=True, text=True,

@@ -16,7 +16,7 @@ import struct
 import sys
 import time
 
-from node_case import JSON, PUSH_FORMATS, NodeCase, field, fields_of, main, wait_until
+from http_case import JSON, PUSH_FORMATS, HttpCase, field, fields_of, main, wait_until
 
 sys.path.append(str(pathlib.Path(__file__).parents[1] / "kafka"))
 from hostile_clients import ask, batch, crc32c, frame, text  # noqa: E402
@@ -55,7 +55,7 @@ class Reply:
         return {self.blob().decode(): read() for _ in range(self.take("i")[0])}
 
 
-class MixedCase(NodeCase):
+class MixedCase(HttpCase):
     @classmethod
     def flags(cls):
         return ["--streams-shards", "1"]

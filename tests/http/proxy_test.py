@@ -11,14 +11,14 @@ import socket
 import subprocess
 import unittest
 
-from node_case import NodeCase, code_blocks, main, wait_until
+from http_case import HttpCase, code_blocks, main, wait_until
 
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
 PROXIED = {"Host": "logs.example.com", "X-Forwarded-For": "192.0.2.7", "X-Forwarded-Proto": "https"}
 RECORDS = "/v1/streams/app/records"
 
 
-class WithUsers(NodeCase):
+class WithUsers(HttpCase):
     def test_any_host_is_served_with_a_login(self):
         for path in "/", "/livez", "/readyz":
             self.assertEqual(self.call(path, headers=PROXIED).status, 200, path)
@@ -64,7 +64,7 @@ class WithUsers(NodeCase):
         self.assertEqual(begin("/loki/api/v1/tail?query=%7Bstream%3D%22nginx%22%7D", upgrade).status, 101)
 
 
-class WithoutUsers(NodeCase):
+class WithoutUsers(HttpCase):
     has_users = False
 
     @classmethod
@@ -84,7 +84,7 @@ class WithoutUsers(NodeCase):
         self.assertIn(b"Add a user first", reply.body)
 
 
-class Insecure(NodeCase):
+class Insecure(HttpCase):
     @classmethod
     def flags(cls):
         return ["--insecure"]

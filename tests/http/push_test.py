@@ -9,7 +9,7 @@ import json
 import time
 import zlib
 
-from node_case import (JSON, LOKI_PUSH, PROTOBUF, PUSH_FORMATS, NodeCase, field, loki_json,
+from http_case import (JSON, LOKI_PUSH, PROTOBUF, PUSH_FORMATS, HttpCase, field, loki_json,
                        loki_protobuf, main, snappy)
 
 NOW = time.time_ns() | 1
@@ -39,7 +39,7 @@ def native_text(lines):
     return "".join(f"{line}\n" for _, _, line in lines).encode()
 
 
-class Push(NodeCase):
+class Push(HttpCase):
     def formats(self, stream):
         """Every way to write, as in PUSH_FORMATS. The native ones write to `stream`."""
         producer = json.loads(self.call("/v1/producers", b"", key=self.admin).body)["producer"]

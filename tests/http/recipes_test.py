@@ -21,7 +21,7 @@ import tempfile
 import unittest
 import urllib.request
 
-from node_case import DOCS, NodeCase, code_blocks, key_in, main, programs, wait_until
+from http_case import DOCS, HttpCase, code_blocks, key_in, main, programs, wait_until
 
 PATH = os.environ["PATH"] + ":/usr/sbin:/sbin"
 RSYSLOGD = shutil.which("rsyslogd", path=PATH)
@@ -30,7 +30,7 @@ IN_NAMESPACE = "LIGNUM_TEST_IN_NAMESPACE"
 
 
 @unittest.skipUnless(RSYSLOGD, "rsyslog is not installed")
-class Rsyslog(NodeCase):
+class Rsyslog(HttpCase):
     def test_messages_of_both_syslog_formats_arrive_unchanged(self):
         recipe, = [block for block in code_blocks("clients.md", r"\w*") if "omprog" in block]
         login = self.folder / "login"
@@ -125,7 +125,7 @@ class Access(unittest.TestCase):
         self.assertEqual([stream["name"] for stream in streams], ["shop-web"])
         # The commands in the text and in tables, in their order.
         inline = re.findall(r"`((?:sudo )?logctl (?:users|--token-file) [^`]+|openssl [^`]+)`", (DOCS / ACCESS).read_text())
-        printed = {command: self.run_command(command) for command in inline}
+        printed = {command: self.run_command(command + (" --yes" if " rm " in command else "")) for command in inline}
         recipe, = code_blocks(ACCESS, "yaml")
         self.scrape(recipe, key_in(printed["logctl users add prometheus"]))
 

@@ -119,7 +119,7 @@ PUSH_FORMATS = {
 }
 
 
-class NodeCase(unittest.TestCase):
+class HttpCase(unittest.TestCase):
     """The tests of a class share one node. `admin` is the key of its administrator."""
 
     has_users = True
