@@ -33,13 +33,13 @@ IN_NAMESPACE = "LIGNUM_TEST_IN_NAMESPACE"
 class Rsyslog(HttpCase):
     def test_messages_of_both_syslog_formats_arrive_unchanged(self):
         recipe, = [block for block in code_blocks("clients.md", r"\w*") if "omprog" in block]
+        recipe = recipe.replace("/var/spool/rsyslog", str(self.folder))
         login = self.folder / "login"
         login.write_text(self.logctl("users", "add", "rsyslog", "--write", "syslog").stdout)
         login.chmod(0o600)
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
         (self.folder / "rsyslog.conf").write_text(
-            f'global(workDirectory="{self.folder}")\n'
             f'module(load="imtcp") input(type="imtcp" address="127.0.0.1" port="{port}")\n' +
             recipe.replace("/usr/bin/logctl", f"{programs()}/logctl --login-file {login}"))
         rsyslogd = subprocess.Popen([RSYSLOGD, "-n", "-f", self.folder / "rsyslog.conf", "-i", self.folder / "pid"])
