@@ -348,7 +348,10 @@ std::string TailReader::short_cursor() const {
   if (cursor_ranges_.empty()) return cursor();
   TimeUs frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
   if (current_) frontier = std::min(frontier, current_->batch.append_time - 1);
-  if (frontier < time_cursor_from_) return options_.tail.start.cursor;
+  // A reader that pages must get further, even if that takes a long cursor.
+  if (frontier < time_cursor_from_)
+    return options_.tail.follow ? options_.tail.start.cursor : cursor();
+  frontier = std::min(frontier, std::numeric_limits<TimeUs>::max() - 1);
   TimeCursor cursor{.time = std::numeric_limits<TimeUs>::max()};
   for (const auto& [group, range] : cursor_ranges_) {
     const TimeUs time = std::max(range.least, std::min(frontier, range.most));

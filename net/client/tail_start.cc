@@ -169,8 +169,13 @@ void TailReader::on_all_resolved(Moment now) {
                                         .seed = options_.seed});
   }
   if (time_cursor_) {
-    for (const TailShard& shard : shards_)
-      cursor_times_.push_back(time_cursor_->time_of(shard.group()));
+    // The cursor has a position in the newest stream that its tail read. Newer ones are read whole.
+    const TailPositions& positions = time_cursor_->positions;
+    for (const TailShard& shard : shards_) {
+      const bool is_new =
+          !positions.empty() && shard.key().stream > positions.rbegin()->first.stream;
+      cursor_times_.push_back(is_new ? 0 : time_cursor_->time_of(shard.group()));
+    }
   }
   // Who follows will see what a new leader does not know yet; the others would end before it.
   ends_confirmed_ = !tail.follow;
@@ -249,15 +254,15 @@ void TailReader::locate(Moment now) {
   silent_since_.reset();
   locating_.clear();
   bounds_ = last_ ? last_->ends() : std::vector<TailBounds>(shards_.size());
-  std::map<GroupId, std::vector<std::uint32_t>> by_group;
+  std::map<std::pair<GroupId, std::optional<TimeUs>>, std::vector<std::uint32_t>> by_group;
   for (const TailShard& shard : shards_) {
     const std::uint32_t index = shard.index();
     if (last_ && !last_->may_be_in_window(index)) continue;
-    if (!groups_ || (time_cursor_ && !start_time(shard))) {
+    if (!groups_) {
       ask_offsets({index}, Asking::kSingle, now);
       continue;
     }
-    std::vector<std::uint32_t>& together = by_group[shard.group()];
+    std::vector<std::uint32_t>& together = by_group[{shard.group(), start_time(shard)}];
     together.push_back(index);
     if (together.size() == kBulkShardsMax) {
       ask_offsets(std::exchange(together, {}), Asking::kBulk, now);
@@ -469,7 +474,14 @@ void TailReader::begin_merge(Phase phase) {
 void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
   constexpr TimeUs kNever = std::numeric_limits<TimeUs>::max();
   const TailOptions& tail = options_.tail;
+  // Its position tells a later tail which streams are new.
+  ahead_[std::ranges::max_element(shards_, {}, &TailShard::key)->index()] = kNever;
   for (const TailShard& shard : shards_) {
+    // The records of a new stream may be older than the start cursor.
+    const std::optional<TimeUs>& first = ends.at(shard.index()).at_time;
+    if (time_cursor_ && first && *first <= time_cursor_->time_of(shard.group())) {
+      ahead_.emplace(shard.index(), time_cursor_->time_of(shard.group()) + 1);
+    }
     const TimeUs closed = ends.at(shard.index()).closed;
     TimeUs& most =
         cursor_ranges_.try_emplace(shard.group(), CursorRange{.most = closed}).first->second.most;
@@ -491,7 +503,8 @@ void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
     const TailShard* const shard = shards_.find(key);
     if (shard == nullptr) continue;
     if (time_cursor_) {
-      ahead_.emplace(shard->index(), place.after.value_or(cursor_times_.at(shard->index()) + 1));
+      const TimeUs later = cursor_times_.at(shard->index()) + 1;
+      ahead_.emplace(shard->index(), std::max(later, place.after.value_or(later)));
     } else if (place.after) {
       time_cursor_from_ = std::max(time_cursor_from_, *place.after);
     }

@@ -828,6 +828,27 @@ TEST_P(TailTest, ATimeCursorAtTheEndMissesNoRecordOfAGroupThatIsBehind) {
   }
 }
 
+// A tail of a pattern notices a new stream up to a second late, and goes on meanwhile.
+TEST_P(TailTest, ATimeCursorReadsANewerStreamFromItsBeginning) {
+  TailWorld world(3);
+  const StreamId late = world.world.cluster.create("late", 2, 3);
+  for (std::uint32_t i = 0; i < 4; ++i) world.append(late, i % 2, std::to_string(i));
+  const std::vector<std::string> wanted = world.expected(0xFFFFFFFFU, {{late, 2}});
+  world.world.cluster.set_wall(1'000'000'100);
+  for (std::uint32_t i = 0; i < 3; ++i) world.append(world.app, i, "seen");
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  world.read_all(options);
+  options.streams.emplace_back("late");
+  std::vector<std::string> seen;
+  while (!world.lines.empty() && seen.size() < 10) {
+    options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+    world.open(options);
+    world.read(1);
+    seen.insert(seen.end(), world.lines.begin(), world.lines.end());
+  }
+  EXPECT_EQ(seen, wanted);
+}
+
 TEST_P(TailTest, ATimeCursorReportsRecordsThatWereTrimmedAfterIt) {
   TailWorld world(3);
   world.append(world.app, 0, "seen");
