@@ -43,6 +43,36 @@ std::string next_text(RecordCursor& in) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
+ShardKey next_shard(RecordCursor& in) {
+  return {.stream = StreamId(next_number(in)),
+          .shard = ShardNumber(static_cast<std::uint32_t>(next_number(in)))};
+}
+
+// Returns the directory from the entry of `shard` on; empty if it has none. The directory ends with
+// the position of each entry and their number. A binary search over these keeps a query over all
+// shards of a segment from taking quadratic time.
+Bytes directory_entry(Bytes directory, ShardKey shard) {
+  constexpr std::size_t kWidth = sizeof(std::uint32_t);
+  if (directory.size() < kWidth) return {};
+  const std::size_t count = load_le<std::uint32_t>(directory, directory.size() - kWidth);
+  if (count >= directory.size() / kWidth) return {};
+  const Bytes entries = directory.first(directory.size() - (count + 1) * kWidth);
+  for (std::size_t low = 0, high = count; low < high;) {
+    const std::size_t middle = low + (high - low) / 2;
+    const std::size_t at = load_le<std::uint32_t>(directory, entries.size() + middle * kWidth);
+    if (at >= entries.size()) return {};
+    RecordCursor in(entries.subspan(at));
+    const ShardKey key = next_shard(in);
+    if (key == shard) return entries.subspan(at);
+    if (key < shard) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
 WordPlace place_of_word(std::uint64_t word, std::uint64_t pages) {
@@ -120,21 +150,19 @@ void Finder::read_directory(ShardKey shard) {
   RecordCursor in(directory->bytes());
   blocks_ = static_cast<std::uint32_t>(next_number(in));
   pages_ = next_number(in);
-  while (!in.at_end() && !in.broken() && pages_ > 0) {
-    const ShardKey key{.stream = StreamId(next_number(in)),
-                       .shard = ShardNumber(static_cast<std::uint32_t>(next_number(in)))};
-    const FinderSummary summary{.first = Offset(next_number(in)),
-                                .end = Offset(next_number(in)),
-                                .whole = next_number(in) != 0,
-                                .last_append = in.varint(),
-                                .earliest = in.varint(),
-                                .latest = in.varint(),
-                                .levels = static_cast<std::uint32_t>(next_number(in))};
-    shard_part_ = part_at(in);
-    if (key != shard || in.broken()) continue;
-    summary_ = summary;
-    return;
-  }
+  const Bytes found = directory_entry(directory->bytes(), shard);
+  if (found.empty() || in.broken() || pages_ == 0) return;
+  RecordCursor entry(found);
+  static_cast<void>(next_shard(entry));
+  const FinderSummary summary{.first = Offset(next_number(entry)),
+                              .end = Offset(next_number(entry)),
+                              .whole = next_number(entry) != 0,
+                              .last_append = entry.varint(),
+                              .earliest = entry.varint(),
+                              .latest = entry.varint(),
+                              .levels = static_cast<std::uint32_t>(next_number(entry))};
+  shard_part_ = part_at(entry);
+  if (!entry.broken()) summary_ = summary;
 }
 
 bool Finder::may_have(std::uint32_t block, std::uint64_t word) {

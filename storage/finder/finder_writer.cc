@@ -288,7 +288,9 @@ Result<Buffer> FinderWriter::encode(const Hash128& key) {
   Buffer directory;
   put_number(directory, blocks_.size());
   put_number(directory, write_pages(body));
+  std::vector<std::uint32_t> trailer;
   for (const auto& [name, shard] : shards_) {
+    trailer.push_back(static_cast<std::uint32_t>(directory.size()));
     const FinderSummary& summary = shard.summary;
     put_number(directory, name.stream.value());
     put_number(directory, name.shard.value());
@@ -301,6 +303,11 @@ Result<Buffer> FinderWriter::encode(const Hash128& key) {
     put_number(directory, summary.levels);
     TRY_ASSIGN(part, write_shard(shard, body));
     TRY(body.pack(part, directory));
+  }
+  trailer.push_back(static_cast<std::uint32_t>(shards_.size()));
+  for (const std::uint32_t number : trailer) {
+    directory.resize(directory.size() + sizeof number);
+    store_le<std::uint32_t>(directory, directory.size() - sizeof number, number);
   }
   Buffer head(kFinderHeadBytes);
   store_le<std::uint32_t>(head, 0, kFinderMagic);
