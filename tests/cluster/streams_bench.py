@@ -162,28 +162,30 @@ def measure(cluster, name, operation):
     row(name, *map(statistics.median, zip(*runs)))
 
 
-def measure_repeated(cluster, name, step, tail=None, count=10, pause=0.3):
-    """Prints the cost of one step, less what the processes use in the same time without any."""
-    def cpu_of(work):
-        before = (time.monotonic(), cluster.cpu(), cpu_seconds(tail) if tail else 0)
-        work()
-        after = (time.monotonic(), cluster.cpu(), cpu_seconds(tail) if tail else 0)
-        return [end - start for start, end in zip(before, after)]
+def measure_repeated(cluster, name, step, tail=None, count=15, pause=0.2):
+    """Prints the median cost of a step, less what the processes use in the same time without it."""
+    def usage():
+        return (time.monotonic(), cluster.cpu(), cpu_seconds(tail) if tail else 0)
 
-    def steps():
-        for number in range(count):
-            start = time.monotonic()
-            step(number)
-            walls.append(time.monotonic() - start)
-            time.sleep(pause)
-    walls = []
+    def since(before):
+        return [end - start for start, end in zip(before, usage())]
+    steps, idle_seconds = [], []
     time.sleep(2)
-    idle = cpu_of(lambda: time.sleep(count * pause))
-    busy = cpu_of(steps)
-    row(name, statistics.median(walls),
-        *((busy[i] - idle[i] * busy[0] / idle[0]) / count for i in (1, 2)))
-    row("  one idle second" + (" with this tail" if tail else ""), 1,
-        *(idle[i] / idle[0] for i in (1, 2)))
+    for number in range(count):
+        before = usage()
+        time.sleep(pause)
+        idle = since(before)
+        rates = [each / idle[0] for each in idle]
+        idle_seconds.append(rates)
+        before = usage()
+        step(number)
+        wall = time.monotonic() - before[0]
+        time.sleep(pause)
+        busy = since(before)
+        steps.append([wall, *(busy[i] - rates[i] * busy[0] for i in (1, 2))])
+    row(name, *map(statistics.median, zip(*steps)))
+    row("  one idle second" + (" with this tail" if tail else ""),
+        *map(statistics.median, zip(*idle_seconds)))
 
 
 def measure_creation(cluster, existing):
