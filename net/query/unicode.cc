@@ -198,7 +198,12 @@ class Normalizer {
 
 // `code` is a code point outside of ASCII.
 bool hides_pieces(std::int32_t code) {
-  if (kCommonHan.has(code)) return false;
+  // Frequent characters that need no lookup.
+  constexpr CodeRange kGreekToHebrew{.first = 0x370, .last = 0x5FF};
+  constexpr CodeRange kKana{.first = 0x3040, .last = 0x30FF};
+  if (kCommonHan.has(code) || kGreekToHebrew.has(code) || kKana.has(code) ||
+      kHangulSyllables.has(code))
+    return false;
   if (is_invisible(code) || code == kDotAbove || code == kDottedCapitalI) return true;
   Decomposition buffer;
   const auto parts = decompose(code, Case::kFolded, buffer);

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <limits>
 #include <optional>
 #include <span>
@@ -443,6 +444,19 @@ TEST_F(QueryTest, InvalidBytesSeparateWordsAndMatchWildcards) {
         {"id", "web1", "done", "id*1", "gr\xFC\xDF", "msg=id*", "~id.*done", "~^id.web1"},
         {"idweb1", "id*done"});
   check("xé", {}, {"x\xC3", "\xA9"});
+}
+
+// Otherwise the prefilter would skip records that match.
+TEST(Unicode, EveryCharacterThatChangesAPieceIsKnownToHideIt) {
+  for (std::int32_t code = 0x80; code < 0x30000; ++code) {
+    std::string text = "i";
+    append_character(code, text);
+    text += 'b';
+    if (may_hide_pieces(text)) continue;
+    for (const Case letters : {Case::kExact, Case::kFolded}) {
+      ASSERT_TRUE(text.contains(longest_piece(normalized(text, letters)))) << code;
+    }
+  }
 }
 
 TEST_F(QueryTest, WildcardsStayWithinOneTokenAndEndAtBoundaries) {
