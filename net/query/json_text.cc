@@ -58,7 +58,10 @@ std::string with_excess_quoted(std::string_view json) {
   while (!json.empty()) {
     const std::string_view token = first_token(json);
     json.remove_prefix(token.size());
-    if ((token == "{" || token == "[") && depth++ == kJsonDepthMax) out += '"';
+    if (token == "{" || token == "[") {
+      if (depth == kJsonDepthMax) out += '"';
+      ++depth;
+    }
     if (depth > kJsonDepthMax) {
       append_escaped(token, out);
     } else if (is_long_number(token)) {
@@ -66,7 +69,10 @@ std::string with_excess_quoted(std::string_view json) {
     } else {
       out += token;
     }
-    if ((token == "}" || token == "]") && depth > 0 && --depth == kJsonDepthMax) out += '"';
+    if ((token == "}" || token == "]") && depth > 0) {
+      --depth;
+      if (depth == kJsonDepthMax) out += '"';
+    }
   }
   return out;
 }
