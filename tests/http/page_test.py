@@ -336,6 +336,14 @@ def check_approximate_counts_say_so(page):
     page.expect(f"[$('chart-note').textContent, texts('#fields p').includes('{note}')]", [note, True])
 
 
+def check_too_many_fields_are_marked(page):
+    append(page.node, "broad", [{"time": "2026-12-01T10:00:00Z", "msg": " ".join(f"f{n}=1" for n in range(301))}])
+    page.show(f"#streams=broad{PAST}")
+    page.expect_texts("#fields > p", ["At most 300 fields are listed."])
+    page.click("#rows .row")
+    page.expect_texts("#detail-body > p", ["Not shown: 2 more values. The JSON has all."])
+
+
 def check_live_chart(page):
     append(page.node, "moving", [{"msg": "first", "host": "a"}])
     page.show("#streams=moving&by=host")
