@@ -51,6 +51,7 @@ constexpr std::uint64_t kMeasuredLinesMax = 10'000;
 constexpr std::uint64_t kSampledLines = 1'000;
 // Label values, or points of all volumes together.
 constexpr std::size_t kGroupsMax = 100'000;
+// In addition to one for each stream.
 constexpr std::size_t kLabelSetsMax = 20'000;
 // Of the groups or label sets of one answer.
 constexpr std::size_t kLabelBytesMax = std::size_t{32} << 20;
@@ -316,7 +317,8 @@ Result<std::string> label_values(LokiReader& reader) {
 // The distinct sets of labels that lines have.
 //
 // A record does not say which of its fields were labels of a Loki stream, and which were metadata
-// such as a request ID. While there are too many sets, the label with the most values is left out.
+// such as a request ID. While there are too many sets, the labels with the most values are left
+// out.
 class LabelSets {
  public:
   using Labels = std::map<std::string, std::string>;
@@ -330,8 +332,10 @@ class LabelSets {
       for (const LokiLabel& label : line.row.labels.all()) {
         if (is_indexed(label)) labels.emplace(label.name, label.value);
       }
+      streams_.emplace(line.row.labels.get("stream"));
       insert(std::move(labels));
-      while (is_too_large()) leave_out_a_label();
+      // Each call halves the largest number of values.
+      for (bool shrinks = true; shrinks && is_too_large();) shrinks = leave_out_widest();
     });
   }
 
@@ -347,40 +351,41 @@ class LabelSets {
 
  private:
   [[nodiscard]] bool is_too_large() const {
-    return !streams_only_ && (sets_.size() > kLabelSetsMax || bytes_ > kLabelBytesMax);
+    return sets_.size() > kLabelSetsMax + streams_.size() || bytes_ > kLabelBytesMax;
   }
 
   void insert(Labels labels) {
-    std::erase_if(labels, [this](const auto& label) {
-      return streams_only_ ? label.first != "stream" : left_out_.contains(label.first);
-    });
+    std::erase_if(labels, [this](const auto& label) { return left_out_.contains(label.first); });
     const auto [set, is_new] = sets_.insert(std::move(labels));
     if (!is_new) return;
     for (const auto& [name, value] : *set) bytes_ += sizeof(Field) + name.size() + value.size();
   }
 
-  void leave_out_a_label() {
-    // Each round goes through all sets, so there are only a few.
-    constexpr std::size_t kRoundsMax = 16;
+  // Returns false if only the label `stream` is left.
+  bool leave_out_widest() {
+    constexpr std::size_t kNamedMax = 20;
     auto candidates = values();
     candidates.erase("stream");
-    const auto widest = std::ranges::max_element(
-        candidates, {}, [](const auto& candidate) { return candidate.second.size(); });
-    streams_only_ = widest == candidates.end() || left_out_.size() == kRoundsMax;
-    if (!streams_only_) left_out_.insert(widest->first);
-    reader_.warnings().insert(fmt::format(
-        "{} left out because there are too many series; use a shorter range or a narrower selector",
-        streams_only_ ? "all labels but stream are"
-                      : fmt::format("the label {} is", widest->first)));
+    std::size_t most = 0;
+    for (const auto& [name, found] : candidates) most = std::max(most, found.size());
+    for (const auto& [name, found] : candidates) {
+      if (2 * found.size() <= most) continue;
+      left_out_.insert(name);
+      reader_.warnings().insert(fmt::format(
+          "{} left out because there are too many series; use a shorter range or a narrower "
+          "selector",
+          left_out_.size() <= kNamedMax ? "the label " + name + " is" : "further labels are"));
+    }
     bytes_ = 0;
     for (const Labels& labels : std::exchange(sets_, {})) insert(labels);
+    return !candidates.empty();
   }
 
   LokiReader& reader_;
   std::set<Labels> sets_;
   std::size_t bytes_ = 0;
+  std::set<std::string> streams_;
   std::set<std::string> left_out_;
-  bool streams_only_ = false;
 };
 
 Result<std::string> series(LokiReader& reader) {

@@ -131,7 +131,7 @@ Result<std::optional<std::chrono::nanoseconds>> loki_duration(const Request& req
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
   auto seconds = measure(*text, LogqlUnit::kNone);
-  if (!seconds) seconds = measure(*text, LogqlUnit::kSeconds);
+  if (!seconds) seconds = duration_literal(*text);
   if (seconds && *seconds >= 0 && *seconds <= static_cast<double>(kTimestampSecondsMax)) {
     return std::chrono::nanoseconds(std::llround(*seconds * 1e9));
   }

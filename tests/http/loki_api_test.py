@@ -158,6 +158,7 @@ def check_parameters(node, loki):
     expect("since", numbers(end=seconds + 5, since="2s"), "34")
     expect("start supersedes since", numbers(start=seconds, end=seconds + 3, since="1s"), "012")
     expect("since, before a future end", numbers(end=seconds + 9 * 86400, since="3d"), "0123456789")
+    expect("a year", numbers(since="1y"), "0123456789")
     expect("the default range", numbers(), "")
     expect("interval", numbers(**HOUR, interval="3", direction="forward", limit=3), "036")
     expect("interval, backward", numbers(**HOUR, interval="4s"), "159")
@@ -304,43 +305,51 @@ def warned(reply, text):
     return reply
 
 
-def received_bytes(node, *words):
-    """Runs logctl through a relay, and returns how much the node has sent to it."""
-    sent = []
+def check_order_sends_only_what_is_needed(node, _):
+    """A node of its own advertises a relay, which counts the bytes that logctl receives."""
+    sizes = []
 
     class Relay(socketserver.BaseRequestHandler):
         def handle(self):
-            host, port = node.endpoint.split(":")
-            with socket.create_connection((host, int(port))) as server, contextlib.suppress(ConnectionError):
-                while True:
-                    source = select.select([self.request, server], [], [])[0][0]
-                    if not (data := source.recv(1 << 20)):
-                        return
-                    sent.append(len(data) if source is server else 0)
+            host, port = behind.endpoint.split(":")
+            with contextlib.suppress(OSError), socket.create_connection((host, int(port))) as server:
+                while data := (source := select.select([self.request, server], [], [])[0][0]).recv(1 << 20):
+                    sizes.append(len(data) if source is server else 0)
                     (self.request if source is server else server).sendall(data)
 
+    def received(*words):
+        sizes.clear()
+        expect(f"exit code of {words}", logctl(behind, "read", "burst", *words).returncode, 0)
+        return sum(sizes)
+
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
+        (node.folder / "behind").mkdir()
+        behind = Node(node.programs, node.folder / "behind", ["--advertise", f"127.0.0.1:{relay.server_address[1]}"])
         threading.Thread(target=relay.serve_forever, daemon=True).start()
-        subprocess.run([node.programs / "logctl", "-e", f"127.0.0.1:{relay.server_address[1]}", *words],
-                       stdout=subprocess.DEVNULL, check=True)
-        relay.shutdown()
-    return sum(sent)
+        try:
+            firsts = list(range(0, 20_000, 200))
+            random.Random(3).shuffle(firsts)
+            for first in firsts:
+                Loki(behind).push({"app": "burst"}, [(T0 + n * MS, "x" * 100) for n in range(first, first + 200)])
+            everything = received()
+            for words in (["-r"], []):
+                first = received("--order", "event-time", "-n", "100", *words)
+                expect(f"{first} of {everything} bytes for 100 records", first * 20 < everything, True)
+        finally:
+            behind.stop()
+            relay.shutdown()
 
 
 def check_limits_of_counts(node, loki):
     # The newest lines arrive first, and in one burst at the start of the range.
     for first in range(100_000, -1, -1000):
-        loki.push({"app": "many"}, [(T0 + n * MS // 10, "line", {"id": str(n)})
+        loki.push({"app": "many"}, [(T0 + n * MS // 10, "line", {"id": str(n), "half": str(n // 2), "few": str(n % 2)})
                                     for n in range(first, min(first + 1000, 100_001))])
     query = {"query": '{stream="many"}', **HOUR}
     expect("the newest lines", [at for at, _ in loki.lines(**query)], [T0 + n * MS // 10 for n in range(99_901, 100_001)])
-    everything = received_bytes(node, "read", "many")
-    for words in (["-r"], []):
-        first = received_bytes(node, "read", "many", "--order", "event-time", "-n", "100", *words)
-        expect(f"{first} of {everything} bytes for 100 records", first * 20 < everything, True)
     expect("values", len(warned(loki.get("label/id/values", **query), "limited to 100000 values")["data"]), 100_000)
     series = warned(warned(loki.get("series", **query), "newest 100000 lines"), "the label id is left out")
-    expect("series", series["data"], [{"app": "many", "stream": "many"}])
+    expect("series", series["data"], [{"app": "many", "few": few, "stream": "many"} for few in "01"])
     stats = warned(loki.get("index/stats", **query), "estimated")
     expect("stats", (stats["entries"], stats["bytes"]), (100_001, 400_004))
     query["end"] = T0 + SECOND
@@ -348,10 +357,6 @@ def check_limits_of_counts(node, loki):
     query["end"] = T0 + 110 * MS
     expect("volumes", len(warned(loki.get("index/volume", targetLabels="id", **query), "100 of 1100")["data"]["result"]), 100)
     expect("fields", len(warned(loki.get("detected_field/id/values", line_limit=5000, **query), "1000 of 1100")["values"]), 1000)
-    # No single label is the cause: each alone tells all these lines apart.
-    loki.push({"app": "wide"}, [(T0, "line", {f"k{k}": str(n) for k in range(17)}) for n in range(20_001)])
-    series = warned(loki.get("series", query='{stream="wide"}', **HOUR), "all labels but stream")
-    expect("series of wide lines", series["data"], [{"stream": "wide"}])
     names = [f"name{n:03}" for n in range(150)]
     loki.push({"app": "names"}, [(T0, "line", {name: "x"}) for name in names])
     expect("names", loki.get("labels", query='{stream="names"}', **HOUR), {"status": "success", "data": ["app", *names, "stream"]})
