@@ -86,8 +86,9 @@ class WholeBalancer : public ::testing::Test {
   std::set<GroupId> groups_on(std::size_t node) {
     std::set<GroupId> groups;
     const auto routes = table();
+    const NodeId id = cluster.cell(node).self.node;
     for (const auto& [group, route] : routes->group_routes()) {
-      if (group != kMetaGroup && std::ranges::count(route.replicas, cluster.cell(node).self) > 0) {
+      if (group != kMetaGroup && std::ranges::count(route.replicas, id, &ReplicaId::node) > 0) {
         groups.insert(group);
       }
     }
@@ -206,7 +207,7 @@ TEST_F(WholeBalancer, AnEmptyDiskThatIsDrainedGetsNoReplicaFromAFullOne) {
   EXPECT_EQ(groups_on(0).size(), 7U);
 }
 
-TEST_F(WholeBalancer, AFullDiskDoesNotGetItsReplicasBackWhileItsNodeIsDown) {
+TEST_F(WholeBalancer, AFullDiskDoesNotGetItsReplicasBackWhileItsNodeDoesNotReport) {
   ASSERT_NO_FATAL_FAILURE(begin(7));
   const std::size_t full = (meta_leader() + 1) % kNodes;
   const std::size_t before = groups_on(full).size();
@@ -214,6 +215,10 @@ TEST_F(WholeBalancer, AFullDiskDoesNotGetItsReplicasBackWhileItsNodeIsDown) {
   run(60);
   const std::set<GroupId> relieved = groups_on(full);
   ASSERT_EQ(relieved.size(), before - 2);
+  // It takes part in Raft, as after a restart, but its disk is not known.
+  clients->loses = [](const wire::Request& request) { return request.section().has_load(); };
+  run(2 * kMeasureSeconds);
+  EXPECT_EQ(groups_on(full), relieved);
   cluster.kill(full);
   clients->advance(10 * kSecond);
   run(3 * kMeasureSeconds);
