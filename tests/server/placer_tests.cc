@@ -239,7 +239,9 @@ TEST_F(FourNodes, ADelayedLeaveReplyDoesNotDeleteAReplicaThatVotesAgain) {
   ASSERT_EQ(drain(node), "ok");
   ASSERT_TRUE(cluster.wait([&] { return !delayed.empty(); }));
   ASSERT_EQ(drain(node, false), "ok");
-  ASSERT_EQ(drain(replicas().front()), "ok");
+  // The balance may have returned the replica already.
+  const std::vector<std::size_t> holders = replicas();
+  ASSERT_EQ(drain(holders.front() == node ? holders.back() : holders.front()), "ok");
   ASSERT_TRUE(cluster.wait([&] { return has_replica(node); }));
   // A leader whose catalogue is a moment old adds the old replica again, and the group keeps it.
   const std::array again = {raft::MemberChange{.replica = old, .role = raft::MemberRole::kLearner}};
