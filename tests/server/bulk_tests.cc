@@ -15,6 +15,7 @@
 #include "raft/base/types.h"
 #include "server/group/change_feed.h"
 #include "server/service/call.h"
+#include "tests/server/batches.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
@@ -122,7 +123,12 @@ TEST_F(BulkTest, AWatchFromATimeThatIsNotInTheJournalGetsAReset) {
   // No entry has this time, so the reader knows another history.
   EXPECT_TRUE(reply_of(node->call(watch(since + 1))).reset());
   append(app, 0, 1);
-  for (std::size_t i = 2; i < ChangeFeed::kEntriesMax; ++i) append(web, 0, 1);
+  // Many appends share a flush, which is slow in the memory log.
+  for (std::size_t i = 2; i < ChangeFeed::kEntriesMax; ++i) {
+    node->send(testing::append_request(web, 0), testing::make_batch(1, {}));
+    if (i % 256 == 0) node->world.run();
+  }
+  node->world.run();
   EXPECT_EQ(reply_of(node->call(watch(since))).changed_size(), 1);
   append(web, 0, 1);
   EXPECT_TRUE(reply_of(node->call(watch(since))).reset());
