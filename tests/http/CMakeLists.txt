@@ -1,6 +1,6 @@
 lignum_test(http_formats_tests
   SOURCES logql_tests.cc loki_push_tests.cc loki_replies_tests.cc
-  APART otlp_tests.cc
+  APART logql_metric_tests.cc otlp_tests.cc
   LIBRARIES lignum_http_formats lignum_query LABELS unit)
 lignum_test(http_service_tests
   SOURCES access_tests.cc certificate_tests.cc gate_tests.cc http_service_tests.cc loki_reading_tests.cc record_sender_tests.cc repeated_push_tests.cc
