@@ -62,7 +62,14 @@ std::string match_text(const std::string& word) {
   if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
     return word;
   }
-  return fmt::format("{}{}{}", name, found, query::quoted(value));
+  std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
+  if (!query::Query::parse(word)) return literal;
+  // Text that was pasted from a logfmt line also has its meaning as a query: path="/a b", or
+  // status=503 ms=12. Side by side, two values of one field mean either.
+  const bool is_quoted = value.starts_with('"') && value.find('"', 1) == value.size() - 1;
+  if (is_quoted && (found == "=" || found == "!=")) return fmt::format("{} {}", literal, word);
+  const bool has_more_pairs = found == "=" && has_space(value) && value.contains('=');
+  return has_more_pairs ? fmt::format("({} OR ({}))", literal, word) : literal;
 }
 
 // Checks a query that was made of `written`. The place of an error is left out, because it is not

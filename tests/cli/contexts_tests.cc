@@ -166,7 +166,7 @@ TEST_F(Files, DamagedCursorsAreNamedWithThePlace) {
            {"v2:7:0=1,0=2\n", "byte 9: '0=2'"},
            {"v2:\n", "names no stream"},
            {std::string(100, '\0') + "\n", "byte 0"},
-           {std::string((1 << 20) + 1, 'x'), "larger than 1 MiB"}}) {
+           {std::string((64 << 20) + 1, 'x'), "larger than 64 MiB"}}) {
     ASSERT_TRUE(replace_text_file(path, text));
     const auto cursor = load_cursor(path);
     ASSERT_FALSE(cursor) << text.substr(0, 80);

@@ -108,6 +108,11 @@ TEST_F(SearchTest, WordsArePastedText) {
   EXPECT_EQ(print({"read", "app", "key=a b"}), "key=\"a b\" refused\n");
   EXPECT_EQ(print({"read", "app", "{region=\"uk\"}"}), "key=\"a b\" refused\n");
   EXPECT_EQ(print({"read", "app", "region==uk"}), "key=\"a b\" refused\n");
+  add("done status=503 path=\"/a b\" ms=12");
+  for (const char* pasted : {"status=503 path=\"/a b\"", "path=\"/a b\" ms=12", "path=\"/a b\""}) {
+    EXPECT_EQ(print({"read", "app", pasted}), "done status=503 path=\"/a b\" ms=12\n") << pasted;
+  }
+  EXPECT_EQ(print({"read", "app", "status=503 ms=13"}), "");
 }
 
 // The exit code stays 0: finding nothing is a result.

@@ -267,7 +267,8 @@ TEST_F(NodeTest, AppendsWaitForASegmentInOrder) {
   auto impatient = append_request(stream, 0);
   impatient.set_deadline_ms(5);
   const Pending late = node->send(impatient, make_batch(1, {}));
-  node->world.advance(10'000);
+  // The queue is checked for expired appends every 50 ms.
+  node->world.advance(60'000);
   EXPECT_EQ(code_of(*late), Errc::kTimeout);
 }
 
