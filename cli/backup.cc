@@ -163,8 +163,13 @@ std::string backup_state(const net::StoredObject& file, const std::string& missi
          (missing.empty() ? "complete" : "INCOMPLETE: " + missing);
 }
 
-void list_damaged(const net::BackupFolder& folder, const std::string& name,
-                  const net::StoredObject& file, const std::string& why, Listing& listing) {
+Result<void> list_damaged(net::BackupFolder& folder, const std::string& name,
+                          const net::StoredObject& file, const std::string& why, Listing& listing) {
+  if (!file.deleted) {
+    // A backup that has expired since the listing began is not damaged.
+    TRY_ASSIGN(remaining, folder.objects(net::BackupFolder::Part::kBackups));
+    if (!remaining.contains(name)) return {};
+  }
   // The versions of an expired backup disappear one by one.
   listing.damaged = listing.damaged || !file.deleted;
   listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", folder.cluster(),
@@ -172,6 +177,7 @@ void list_damaged(const net::BackupFolder& folder, const std::string& name,
   const json::object line{
       {"cluster", folder.cluster()}, {"name", name}, {"damage", why}, {"deleted", file.deleted}};
   listing.lines += json::serialize(line) + "\n";
+  return {};
 }
 
 Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing) {
@@ -183,7 +189,7 @@ Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing
     const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
     if (!present) {
       if (!net::is_damage(present.error())) return present;
-      list_damaged(folder, name, file, present.error().message(), listing);
+      TRY(list_damaged(folder, name, file, present.error().message(), listing));
       continue;
     }
     if (!speed) speed.emplace(folder, *backup);
