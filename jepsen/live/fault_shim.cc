@@ -88,6 +88,8 @@ int fdatasync(int file) {
 
 ssize_t pwrite(int file, const void* data, std::size_t size, off_t position) {
   static auto* const kNext = real<ssize_t(int, const void*, std::size_t, off_t)>("pwrite");
+  // A direct write would survive a power failure without a sync, so it must stay in the cache.
+  if (page().sync_lies != 0) ::fcntl(file, F_SETFL, ::fcntl(file, F_GETFL) & ~O_DIRECT);
   return fails() ? -1 : kNext(file, data, size, position);
 }
 
