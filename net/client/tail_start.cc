@@ -471,6 +471,17 @@ void TailReader::begin_merge(Phase phase) {
   if (groups_) groups_->begin(phase == Phase::kReading && options_.tail.follow);
 }
 
+namespace {
+
+// The append time after which a tail begins, if its start names one. `end` is the closed time.
+std::optional<TimeUs> time_before(const TailStart& start, TimeUs end) {
+  if (start.kind == TailStart::Kind::kLatest) return end;
+  if (start.kind == TailStart::Kind::kTime) return start.time - 1;
+  return std::nullopt;
+}
+
+}  // namespace
+
 void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
   constexpr TimeUs kNever = std::numeric_limits<TimeUs>::max();
   const TailOptions& tail = options_.tail;
@@ -488,8 +499,7 @@ void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
     most = std::min(most, closed);
   }
   for (auto& [group, range] : cursor_ranges_) {
-    if (tail.start.kind == TailStart::Kind::kLatest) range.least = range.most;
-    if (tail.start.kind == TailStart::Kind::kTime) range.least = tail.start.time - 1;
+    range.least = time_before(tail.start, range.most).value_or(range.least);
     if (time_cursor_) range.least = time_cursor_->time_of(group);
     if (last_) {
       const TimeUs first = last_->first_time().value_or(tail.until.value_or(kNever));

@@ -14,6 +14,7 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <vector>
 
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"

@@ -21,6 +21,7 @@
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
 #include "net/client/tail_reader.h"
+#include "net/client/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"

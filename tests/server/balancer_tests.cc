@@ -14,7 +14,6 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
 #include "server/router.h"
