@@ -40,6 +40,7 @@ lignum_library(lignum_tls
 
 lignum_library(lignum_wire
   SOURCES
+    wire/budget.cc
     wire/buffers.cc
     wire/door.cc
     wire/message.cc

@@ -20,9 +20,11 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 #include "net/text/quantity_text.h"
+#include "net/wire/budget.h"
 #include "server/base/ports.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
@@ -147,6 +149,25 @@ std::uint64_t machine_bytes(const fs::path& root) {
   return in >> name >> kilobytes && name == "MemTotal:" ? kilobytes * 1024 : kNoLimit;
 }
 
+net::Budgets make_budgets(const MemoryPlan& plan, std::size_t connections) {
+  const std::size_t memory = plan.messages * MemoryPlan::kCopies;
+  const std::size_t internal = memory / 8;
+  const std::size_t cores = std::thread::hardware_concurrency();
+  return {.memory = net::Budget({.name = "memory",
+                                 .units = memory - internal,
+                                 .bytes = true,
+                                 .setting = "limits.memory"}),
+          .internal_memory = net::Budget({.name = "internal memory",
+                                          .units = internal,
+                                          .bytes = true,
+                                          .setting = "limits.memory"}),
+          .workers = net::Budget({.name = "HTTP worker", .units = 256}),
+          .follows = net::Budget({.name = "live tail", .units = 256}),
+          .searches = net::Budget({.name = "search", .units = std::max<std::size_t>(2 * cores, 8)}),
+          .connections = net::Budget(
+              {.name = "connection", .units = connections, .setting = "limits.connections"})};
+}
+
 }  // namespace
 
 MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
@@ -204,7 +225,11 @@ std::uint64_t memory_limit(const std::filesystem::path& root) {
 
 Resources::Resources(const Options& options, Logging& logging)
     : files_(raise_file_limit().now),
-      connections_(connections_within(files_, options.connections_max)) {
+      connections_(connections_within(files_, options.connections_max)),
+      memory_(plan_memory(options.memory_max, memory_limit(), options.groups)),
+      budgets_(
+          make_budgets(memory_, std::min<std::size_t>(2 * options.connections_max,
+                                                      connections_within(files_, SIZE_MAX / 2)))) {
   const std::size_t wanted = options.connections_max + kFilesBesideConnections;
   if (files_ < wanted) {
     logging.write(Severity::kWarn,
@@ -215,7 +240,6 @@ Resources::Resources(const Options& options, Logging& logging)
   }
   const std::uint64_t limit = memory_limit();
   const std::optional<std::uint64_t>& asked = options.memory_max;
-  memory_ = plan_memory(asked, limit, options.groups);
   tune_malloc(memory_);
   if (asked && limit != 0 && *asked > limit) {
     logging.write(Severity::kWarn,

@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "net/wire/budget.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
 
@@ -97,6 +98,8 @@ class Resources {
   // How many connections of clients are allowed.
   [[nodiscard]] std::size_t connections() const { return connections_; }
   [[nodiscard]] const MemoryPlan& memory() const { return memory_; }
+  // The pools that callers share.
+  [[nodiscard]] const net::Budgets& budgets() const { return budgets_; }
 
   // Returns memory that malloc keeps after a burst to the system. `traffic` counts the bytes that
   // were received and sent since the start. Called about once a second.
@@ -106,6 +109,7 @@ class Resources {
   std::uint64_t files_ = 0;
   std::size_t connections_ = 0;
   MemoryPlan memory_;
+  net::Budgets budgets_;
   // At the last call.
   std::uint64_t traffic_ = 0;
 };
