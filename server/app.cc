@@ -370,6 +370,7 @@ Result<void> App::Impl::open_http() {
                .bodies_bytes_max = resources_->memory().messages,
                .tls = keys_.server().get(),
                .plain_text = is_loopback(address->host) || settings_.options.insecure},
+      .budgets = resources_->budgets(),
       .clients = front_ends_->clients(),
       .node = *services_,
       .latencies = latencies_,

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/tls/login.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
 #include "server/http/request.h"
@@ -58,6 +59,14 @@ class Exchange {
     terms_.caller.login = std::move(login);
   }
 
+  // The account that pays for this request. Set by Gate::admit().
+  [[nodiscard]] const net::Account& account() const { return account_; }
+  void set_account(net::Account account) { account_ = std::move(account); }
+  // The request's grant of the memory pool. When a handler runs, it is ready and covers the head
+  // and the body as received. Handlers grow it for what they unpack and collect. It is released
+  // after the reply was sent.
+  [[nodiscard]] net::Grant& memory() { return memory_; }
+
   // How long a client may read nothing while a reply is sent; 0: nothing waits for it.
   void set_patience(int milliseconds) { patience_ms_ = milliseconds; }
 
@@ -85,6 +94,9 @@ class Exchange {
   bool send(std::string_view bytes, bool more);
 
   const int socket_;
+  net::Account account_;
+  // Declared before the request, so that it is released after the body is freed.
+  net::Grant memory_;
   Request request_;
   Terms terms_;
   const std::atomic<bool>& stopping_;

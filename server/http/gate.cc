@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "net/tls/login.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/access_table.h"
@@ -134,6 +135,12 @@ Result<void> Gate::admit(Exchange& exchange, Right right, Rules rules) const {
       acting_user(*users, exchange.caller()) == nullptr) {
     TRY(check_host(request));
   }
+  const Caller& caller = exchange.caller();
+  const User* const user = acting_user(*users, caller);
+  using Direction = net::Account::Direction;
+  exchange.set_account(
+      {.name = user != nullptr ? user->name : caller.address.substr(0, caller.address.rfind(':')),
+       .direction = right == Right::kWrite ? Direction::kWrite : Direction::kRead});
   // Before the body is read: it takes memory, and many times that once it is unpacked.
   return right == Right::kWrite ? check_writer(request, exchange.caller(), rules) : Result<void>();
 }

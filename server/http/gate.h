@@ -37,7 +37,7 @@ class Gate {
       : node_(node), host_names_(std::move(host_names)) {}
 
   // Whether a request may be served, judged by its head. `right` is what its address needs. Sets
-  // the login of the caller.
+  // the login of the caller, and the account.
   [[nodiscard]] Result<void> admit(Exchange& exchange, Right right, Rules rules) const;
   // Whether the caller has what it needs.
   [[nodiscard]] Result<void> check(const Caller& caller, const Need& need, Rules rules) const;

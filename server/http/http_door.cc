@@ -41,6 +41,7 @@
 #include "net/tls/login.h"
 #include "net/tls/tls_engine.h"
 #include "net/tls/tls_server.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
 #include "server/http/exchange.h"
@@ -124,8 +125,9 @@ Result<void> check_origin(const Request& request) {
 
 class HttpDoor::Impl {
  public:
-  Impl(HttpDoorOptions options, Admit admit, Handler handler)
+  Impl(HttpDoorOptions options, net::Budgets budgets, Admit admit, Handler handler)
       : options_(std::move(options)),
+        budgets_(std::move(budgets)),
         admit_(std::move(admit)),
         handler_(std::move(handler)),
         loopback_(is_loopback(options_.host)),
@@ -298,6 +300,8 @@ class HttpDoor::Impl {
     Room room(*this, exchange.caller());
     if (!co_await read_body(stream, buffer, parser, room)) co_return false;
     exchange.request().body = std::move(parser.get().body());
+    exchange.memory() = *budgets_.memory.try_acquire(exchange.account(), 0);
+    exchange.memory().overdraw(exchange.request().body.size());
     stream.expires_never();
     co_await answer(exchange);
     co_return exchange.is_reusable();
@@ -437,6 +441,7 @@ class HttpDoor::Impl {
   };
 
   const HttpDoorOptions options_;
+  const net::Budgets budgets_;
   const Admit admit_;
   const Handler handler_;
   const bool loopback_;
@@ -455,8 +460,9 @@ class HttpDoor::Impl {
   std::thread thread_;
 };
 
-HttpDoor::HttpDoor(HttpDoorOptions options, Admit admit, Handler handler)
-    : impl_(std::make_unique<Impl>(std::move(options), std::move(admit), std::move(handler))) {}
+HttpDoor::HttpDoor(HttpDoorOptions options, net::Budgets budgets, Admit admit, Handler handler)
+    : impl_(std::make_unique<Impl>(std::move(options), std::move(budgets), std::move(admit),
+                                   std::move(handler))) {}
 HttpDoor::~HttpDoor() { stop(); }
 Result<void> HttpDoor::start() { return impl_->start(); }
 std::uint16_t HttpDoor::port() const { return impl_->port(); }

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "net/tls/tls_server.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/http/exchange.h"
 #include "server/http/gate.h"
@@ -44,7 +45,7 @@ class HttpDoor {
   // Called on a worker thread; may block. It must reply.
   using Handler = std::function<void(Exchange&)>;
 
-  HttpDoor(HttpDoorOptions options, Admit admit, Handler handler);
+  HttpDoor(HttpDoorOptions options, net::Budgets budgets, Admit admit, Handler handler);
   // Calls stop().
   ~HttpDoor();
   HttpDoor(const HttpDoor&) = delete;

@@ -50,7 +50,7 @@ class HttpService::Impl {
   explicit Impl(Parts parts)
       : parts_(std::move(parts)),
         door_(
-            parts_.door,
+            parts_.door, parts_.budgets,
             [this](Exchange& exchange, Rules rules) {
               auto admitted = gate_.admit(exchange, right_for(exchange.request()), rules);
               if (!admitted && rules == Rules::kNewest) {

@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/http/gate.h"
 #include "server/http/http_door.h"
@@ -22,6 +23,7 @@ class HttpService {
  public:
   struct Parts {
     HttpDoorOptions door;
+    net::Budgets budgets;
     // These outlive the service. After a start, stop() cancels the clients.
     InnerClients& clients;
     const ServiceContext& node;

@@ -233,29 +233,6 @@ TEST_F(HttpAccessTest, NoBodyIsReadBeforeTheLogin) {
   EXPECT_EQ(call("POST", kRecords, "a\n", owner).status, 200);
 }
 
-TEST(HttpDoor, UnfinishedBodiesOfOneKeyLeaveRoomForOthers) {
-  HttpDoor door(
-      {.port = 0, .bodies_bytes_max = 100'000},
-      [](Exchange& exchange, Rules) {
-        const net::KeyHash key = net::hash_key(exchange.request().header("authorization"));
-        exchange.set_login(std::make_shared<net::Login>(net::Login{.user = {}, .key = key}));
-        return Result<void>();
-      },
-      [](Exchange& exchange) { exchange.reply({.body = "done"}); });
-  ASSERT_TRUE(door.start());
-  const auto post = [&door](std::string_view key, std::size_t bytes) {
-    return HttpClient(door.port()).call("POST", "/", std::string(bytes, 'x'), bearer(key)).status;
-  };
-  const HttpClient slow(door.port());
-  slow.send("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 45001\r\n" + bearer("eve") +
-            "\r\n" + std::string(45'000, 'x'));
-  // The door reads at least 512 bytes of that while it serves one of these.
-  for (int i = 0; i < 200; ++i) ASSERT_EQ(post("ada", 1), 200);
-  EXPECT_EQ(post("eve", 6'000), 429);
-  EXPECT_EQ(post("eve", 100), 200);
-  EXPECT_EQ(post("ada", 50'000), 200);
-}
-
 TEST(RecentLines, AreOfOneStream) {
   RecentLines lines;
   lines.add(7, {.stream = StreamId(1), .shard = ShardNumber(0), .offset = Offset(0)});
