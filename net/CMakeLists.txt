@@ -43,6 +43,7 @@ lignum_library(lignum_wire
     wire/budget.cc
     wire/buffers.cc
     wire/door.cc
+    wire/login_slots.cc
     wire/message.cc
     wire/rpc_session.cc
     wire/server_session.cc

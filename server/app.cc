@@ -278,7 +278,8 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       ServiceContext{.router = host_->router(),
                      .facts = node_facts(),
                      .address_of = [this](NodeId node) { return links_->address_of(node); },
-                     .access = access_policy(settings_.options)});
+                     .access = access_policy(settings_.options),
+                     .budgets = resources_->budgets()});
   front_ends_ = std::make_unique<FrontEnds>(
       FrontEnds::Parts{.node = *services_,
                        .logging = logging_,

@@ -184,6 +184,16 @@ Budget::Usage Budget::usage(std::size_t accounts) const {
   return usage;
 }
 
+Budgets unlimited_budgets() {
+  const auto pool = [](const char* name) { return Budget({.name = name, .units = SIZE_MAX / 2}); };
+  return {.memory = pool("memory"),
+          .internal_memory = pool("internal memory"),
+          .workers = pool("HTTP worker"),
+          .follows = pool("live tail"),
+          .searches = pool("search"),
+          .connections = pool("connection")};
+}
+
 Grant::Grant() = default;
 
 Grant::~Grant() { release(); }

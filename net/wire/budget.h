@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "net/wire/login_slots.h"
 #include "raft/base/error.h"
 
 namespace lignum::net {
@@ -157,6 +158,11 @@ struct Budgets {
   Budget searches;
   // Authenticated connections.
   Budget connections;
+  // Connections that have not authenticated yet.
+  LoginSlots logins{};
 };
+
+// Pools that are never exhausted, for tests and for servers outside a node.
+[[nodiscard]] Budgets unlimited_budgets();
 
 }  // namespace lignum::net

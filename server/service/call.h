@@ -15,6 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -48,6 +49,8 @@ struct Call {
   bool from_kafka = false;
   // Of an append: the section to send it to, in place of the newest one.
   std::optional<net::Section> section{};
+  // Who is charged for the request in ServiceContext::budgets. Set by dispatch().
+  net::Account account{};
 };
 
 // Time limit of requests without a deadline.

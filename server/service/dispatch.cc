@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
@@ -160,6 +161,9 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
   call.deadline_monotonic_us = context.router.now().monotonic_us +
                                (asked == 0 ? kDefaultDeadlineUs : std::min(asked, kDeadlineMaxUs));
   if (shows_token(context.router, context.access, call.request)) call.caller.has_token = true;
+  call.account = {.name = account_name(context.router, call.caller),
+                  .direction = call.request.has_append() ? net::Account::Direction::kWrite
+                                                         : net::Account::Direction::kRead};
   if (tells_content(call.request)) respond = checked_again(context, call, std::move(respond));
   const auto back = std::make_shared<Respond>(std::move(respond));
   auto allowed = check_request(context.router, context.access, call.caller, call.request);

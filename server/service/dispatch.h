@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "net/wire/budget.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
@@ -28,6 +29,8 @@ struct ServiceContext {
   // lane.
   std::function<std::optional<std::string>(NodeId)> address_of;
   AccessPolicy access{};
+  // The pools that callers share.
+  net::Budgets budgets = net::unlimited_budgets();
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
   std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
 };

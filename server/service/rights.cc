@@ -49,6 +49,16 @@ Result<void> check_started(const Router& router, const AccessPolicy& policy, con
 
 }  // namespace
 
+std::string account_name(const Router& router, const Caller& caller) {
+  if (caller.acts_for_others) return caller.acts_for;
+  if (caller.has_token) return Caller::kNode;
+  if (caller.login != nullptr) {
+    const auto users = router.users();
+    if (const User* const user = find_user(*users, *caller.login)) return user->name;
+  }
+  return caller.address.substr(0, caller.address.rfind(':'));
+}
+
 void note_key_use(const Router& router, const AccessTable& users, const net::Login& login) {
   const User* const user = find_user(users, login);
   const UserKey* const key = user == nullptr ? nullptr : find_key(*user, login);

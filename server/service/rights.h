@@ -42,6 +42,10 @@ inline constexpr int kResolveNamesMax = 256;
 [[nodiscard]] Result<void> check_request(const Router& router, const AccessPolicy& policy,
                                          const Caller& caller, const wire::Request& request);
 
+// Returns the name of the net::Account that is charged for a caller's requests: the user, or the
+// user that a node acts for. For a caller without a verified key it is the IP address.
+[[nodiscard]] std::string account_name(const Router& router, const Caller& caller);
+
 // Has the hour of the last use of a key recorded, if that is due. check_request() does it for its
 // caller. May be called from any thread.
 void note_key_use(const Router& router, const AccessTable& users, const net::Login& login);
