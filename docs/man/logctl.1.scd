@@ -80,6 +80,9 @@ record is on disk.
 *--records*
 	Each line is a record as printed by *read -o json*. Value, key, level, event time and fields are
 	restored.
+*--keep-shards*
+	With *--records*: append each record to the shard that it was read from, whatever its key. The stream
+	must exist, and should have as many shards as the original.
 *--strict*
 	Stop at the first line that cannot be parsed or is over 1 MiB. The lines before it are on disk, and
 	the message shows how to continue. A JSON object with two members of the same name is an error, too.
@@ -243,8 +246,9 @@ into JSON.
 
 # STREAMS
 
-*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_]
-	Create a stream. Retention may be _forever_ and _unlimited_. If the stream exists with the same
+*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--config* _NAME=VALUE_]...
+	Create a stream. Retention may be _forever_ and _unlimited_. *--config* is a topic setting of Kafka,
+	such as _cleanup.policy=compact_. If the stream exists with the same
 	settings, *create* succeeds. A name has 1 to 249 of [A-Za-z0-9.\_-] and does not start with a dash
 	or with two underscores.
 *ls*, *describe* _STREAM_

@@ -126,6 +126,11 @@ Result<StreamDescription> AskingClient::create_stream(std::string_view name,
   if (options.retention_bytes) {
     body.set_retention_bytes(*options.retention_bytes);
   }
+  for (const auto& [setting, value] : options.config) {
+    wire::ConfigEntry& entry = *body.add_config();
+    entry.set_name(setting);
+    entry.set_value(value);
+  }
   // Safe to repeat: creating an existing stream with the same settings returns it.
   TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_create_stream()) {

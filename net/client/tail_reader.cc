@@ -324,7 +324,8 @@ ReadRecord TailReader::show(const Current& current, const RecordView& record) {
           .value = record.value.value_or(Bytes()),
           .level = record.level(),
           .fields = fields_,
-          .event_nanos = event_nanos_of(record)};
+          .event_nanos = event_nanos_of(record),
+          .null_value = !record.value};
 }
 
 TailPlace TailReader::resume_place(const TailShard& shard) const {
