@@ -241,15 +241,19 @@ struct StreamLag {
   Labels labels;
   std::uint64_t records = 0;
   TimeUs time_us = 0;
+  // Without any commit the two values above mean nothing.
+  bool committed = false;
+  // A shard has records but no commit, so the real lag may be larger.
+  bool partial = false;
 };
 
-// Leaves out streams without a commit, and those with a shard that cannot be asked: a part of the
-// lag would look like progress.
+// Leaves out streams with a shard that cannot be asked: a part of the lag would look like progress.
 void collect_lags(const ConsumerGroup& group, std::vector<StreamLag>& lags) {
   std::map<std::string, StreamLag> by_stream;
   for (const ConsumerGroup::Shard& shard : group.shards) {
-    if (!shard.committed) continue;
     StreamLag& lag = by_stream[shard.stream];
+    lag.committed = lag.committed || shard.committed.has_value();
+    lag.partial = lag.partial || (!shard.committed && shard.next > shard.start);
     lag.records += shard.lag_records;
     lag.time_us = std::max(lag.time_us, shard.lag_us);
   }
@@ -283,12 +287,17 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
               return shard.unavailable.has_value();
             });
   }
+  out.begin(MetricType::Gauge, "consumer_lag_partial",
+            "1 if a shard has records but no committed offset, so that the lag is a lower bound");
+  for (const StreamLag& lag : lags) out.add(lag.partial ? 1 : 0, lag.labels);
+  known = known && std::ranges::none_of(lags, &StreamLag::partial);
+  std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
   out.begin(MetricType::Gauge, "consumer_lag_records", "Records after the committed offsets");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_seconds", "Age of the oldest of these records");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.time_us) / 1e6, lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_known",
-            "0 if the lag of a consumer group is missing, because a shard cannot be asked");
+            "0 if the lag of a consumer group is missing or partial");
   if (reports) out.add(known ? 1 : 0);
 }
 
