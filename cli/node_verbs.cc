@@ -177,25 +177,6 @@ void print_moves(Terminal& terminal, const std::vector<ReplicaMove>& moves) {
   }
 }
 
-// The number of groups that still need the node, as far as the nodes that answer say.
-std::size_t groups_left(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups,
-                        NodeId node) {
-  std::set<GroupId> left;
-  // Without a leader of group 0, the answers may be out of date.
-  if (groups.empty() || !groups.front().leader) left.insert(kMetaGroup);
-  for (const GroupView& group : groups) {
-    if (std::ranges::count(group.voter_nodes, node) > 0) left.insert(group.group);
-  }
-  for (const NodeView& view : nodes) {
-    if (!view.stat || view.member.node != node) continue;
-    // Its own replicas have to be deleted, too. It keeps that of group 0 as long as it is a member.
-    for (const NodeGroupStat& group : view.stat->groups) {
-      if (group.group != kMetaGroup) left.insert(group.group);
-    }
-  }
-  return left.size();
-}
-
 // A node that has just been stopped counts as running for another moment.
 Result<void> remove_when_silent(Session& session, NodeId node) {
   const auto end = std::chrono::steady_clock::now() + kSilence;

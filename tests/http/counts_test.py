@@ -51,6 +51,18 @@ class Counts(unittest.TestCase):
     def http(self, stream, parameters):
         return objects(self.node.request(f"/v1/streams/{stream}/counts?{parameters}"))
 
+    def test_counting_by_a_missing_field_says_what_to_write_instead(self):
+        self.fill("hints", ['{"host":"web1","pid":7}', "user=ada"])
+        for by, advice in [("day", "'day'; to count by time, give a duration: --by 1d"),
+                           ("host,hours", "'hours'; to count by time, give a duration: --by 1h"),
+                           ("stream", "'stream'; to compare streams, count each stream separately"),
+                           ("severity", "'severity'; to count by level, use --by level"),
+                           ("hots", "'hots'; did you mean 'host'?"),
+                           ("colour", "'colour'; they have: host, pid, user")]:
+            self.assertIn(f"no record has a field {advice}\n", self.logctl("count", "hints", "--by", by).stderr)
+        self.assertIn("none of the counted records has the field 'host'",
+                      self.logctl("count", "hints", "user=ada", "--by", "host").stderr)
+
     def test_a_late_value_among_many_is_first_and_exact(self):
         self.fill("many", [f"ip=10.{i}" for i in range(20_000)] + ["ip=late"] * 50)
         rows = self.rows("many", "--by", "ip")

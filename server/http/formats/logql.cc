@@ -107,6 +107,7 @@ class Parser {
     while (ahead.take("(")) {
     }
     TRY_ASSIGN(query, ahead.sees("{") ? read_log_query() : read_metric_query());
+    TRY(refuse_offset());
     if (!in_.at_end()) return in_.refuse("this part of LogQL is not supported here");
     return query;
   }
@@ -130,8 +131,17 @@ class Parser {
     return query;
   }
 
+  // For places where no offset may come.
+  Result<void> refuse_offset() {
+    if (!LogqlScanner(in_).take_word("offset")) return {};
+    return in_.refuse(
+        "'offset' directly follows the range, as in count_over_time({stream=\"app\"}[5m] offset "
+        "1h)");
+  }
+
   Result<void> expect(std::string_view symbol) {
     if (in_.take(symbol)) return {};
+    TRY(refuse_offset());
     return in_.refuse(fmt::format("a '{}' comes here", symbol));
   }
 
