@@ -1,5 +1,7 @@
 // Loki's endpoints /query and /query_range.
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <string>
 
@@ -56,8 +58,18 @@ Result<std::string> range_query(const Backend& backend, LokiReader& reader) {
     return loki_matrix(series);
   }
   TRY_ASSIGN(limit, loki_line_limit(request, "limit"));
-  TRY_ASSIGN(lines, reader.lines(query, {.range = range, .backward = backward, .limit = limit},
+  // One more line shows whether the limit falls among equal timestamps.
+  TRY_ASSIGN(lines, reader.lines(query, {.range = range, .backward = backward, .limit = limit + 1},
                                  interval.value_or(std::chrono::nanoseconds(0)).count()));
+  if (lines.size() > limit) {
+    if (const auto time = lines[limit].time; time == lines[limit - 1].time) {
+      reader.warnings().insert(fmt::format(
+          "the limit left out lines with the same timestamp as the last one; to get them, query "
+          "with start={}, end={} and a higher limit",
+          time, time + 1));
+    }
+    lines.pop_back();
+  }
   return loki_lines(lines, label_style(request));
 }
 

@@ -83,6 +83,18 @@ def check_order_of_loki_lines(node, loki):
         expect("order in a stream", times, sorted(times, reverse=True))
 
 
+def check_order_warns_of_a_limit_among_equal_timestamps(node, loki):
+    loki.push({"app": "ties"}, [(T0 + at, f"line {n}") for n, at in enumerate([1, 2, 2, 2, 3])])
+    for direction in "forward", "backward":
+        for limit in range(1, 7):
+            reply = loki.get("query_range", query='{app="ties"}', direction=direction, limit=limit, **HOUR)
+            expect("lines", len(lines_of(reply["data"]["result"])), min(limit, 5))
+            expect(f"warnings with limit={limit}",
+                   [f"start={T0 + 2}, end={T0 + 3}" in text for text in reply.get("warnings", [])],
+                   [True] if limit in (2, 3) else [])
+    expect("the advice", len(loki.lines('{app="ties"}', start=T0 + 2, end=T0 + 3)), 3)
+
+
 def check_order_of_records_without_nanoseconds(node, loki):
     records = [{"time": T0 // MS, "msg": f"line {n}"} for n in range(250)]
     node.request("/v1/streams/native/records", json.dumps(records).encode(), {"Content-Type": "application/json"})
