@@ -181,15 +181,17 @@ lignum_library(lignum_http
     http/read_records.cc
     http/backend.cc
     http/push.cc
+    http/readiness.cc
     http/request.cc
     http/routes.cc
     http/streams.cc
     http/tenants.cc
+    http/transport.cc
     http/user_client.cc
     http/workers.cc
   APART
     http/http_door.cc
-    http/tls_relay.cc
+    http/connection.cc
     http/loki_index.cc
     http/loki_metric.cc
     http/loki_query.cc

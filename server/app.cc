@@ -367,11 +367,8 @@ Result<void> App::Impl::open_http() {
   http_ = std::make_unique<http::HttpService>(http::HttpService::Parts{
       .door = {.host = address->host,
                .port = address->port,
-               .connections_max = resources_->connections(),
-               .bodies_bytes_max = resources_->memory().messages,
                .tls = keys_.server().get(),
                .plain_text = is_loopback(address->host) || settings_.options.insecure},
-      .budgets = resources_->budgets(),
       .clients = front_ends_->clients(),
       .node = *services_,
       .latencies = latencies_,

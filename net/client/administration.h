@@ -57,6 +57,26 @@ struct NodeCertificateStat {
   std::string trouble;
 };
 
+// A resource that the callers of a node share; see docs/limits.md.
+struct NodePoolStat {
+  struct Account {
+    // A user or an IP address. Empty unless it is the caller, or the caller may list users.
+    std::string name;
+    // "read", "write" or "connections".
+    std::string use;
+    std::uint64_t used = 0;
+  };
+
+  std::string name;
+  // True if `size` and `used` are bytes.
+  bool in_bytes = false;
+  std::uint64_t size = 0, used = 0;
+  // Requests that wait now; and totals since the node started.
+  std::uint64_t waiting = 0, waits = 0, refusals = 0;
+  // At most five, largest first.
+  std::vector<Account> largest{};
+};
+
 struct NodeStat {
   std::string cluster_id;  // hexadecimal
   NodeId node;
@@ -81,6 +101,7 @@ struct NodeStat {
   std::optional<NodeBackupStat> backup{};
   // Empty while the node has none.
   std::optional<NodeCertificateStat> certificate{};
+  std::vector<NodePoolStat> pools{};
 };
 
 struct ClusterMember {

@@ -110,6 +110,19 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.insecure = reply.insecure();
   stat.appended_records = reply.appended_records();
   stat.appended_bytes = reply.appended_bytes();
+  for (const wire::PoolStatus& pool : reply.pools()) {
+    stat.pools.push_back({.name = pool.name(),
+                          .in_bytes = pool.in_bytes(),
+                          .size = pool.size(),
+                          .used = pool.used(),
+                          .waiting = pool.waiting(),
+                          .waits = pool.waits(),
+                          .refusals = pool.refusals()});
+    for (const wire::PoolAccount& account : pool.largest()) {
+      stat.pools.back().largest.push_back(
+          {.name = account.name(), .use = account.use(), .used = account.used()});
+    }
+  }
   if (reply.has_certificate()) {
     const wire::CertificateStatus& certificate = reply.certificate();
     stat.certificate = {.remaining = std::chrono::milliseconds(certificate.remaining_ms()),

@@ -30,7 +30,8 @@ namespace lignum::net {
 // Who is charged. Reads and writes are separate, so a user's waiting appends do not block the same
 // user's queries.
 struct Account {
-  enum class Direction : std::uint8_t { kRead, kWrite };
+  // kConnection is for the buffers of open connections, which outlast requests.
+  enum class Direction : std::uint8_t { kRead, kWrite, kConnection };
 
   // The user's name. In a cluster without users, the client's IP address.
   std::string name;

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <future>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -18,6 +19,8 @@
 #include "server/http/exchange.h"
 #include "server/http/gate.h"
 #include "server/http/http_door.h"
+#include "server/http/readiness.h"
+#include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/user_client.h"
 #include "server/process/inner_client.h"
@@ -45,25 +48,15 @@ wire::Response ask(const ServiceContext& node, const Caller& caller, wire::Reque
 
 }  // namespace
 
-class HttpService::Impl {
+class HttpService::Impl final : public Application {
  public:
   explicit Impl(Parts parts)
-      : parts_(std::move(parts)),
-        door_(
-            parts_.door, parts_.budgets,
-            [this](Exchange& exchange, Rules rules) {
-              auto admitted = gate_.admit(exchange, right_for(exchange.request()), rules);
-              if (!admitted && rules == Rules::kNewest) {
-                parts_.log.note_refusal(exchange.caller(), action_of(exchange.request()),
-                                        admitted.error());
-              }
-              return admitted;
-            },
-            [this](Exchange& exchange) { serve_caller(exchange); }) {}
+      : parts_(std::move(parts)), door_(parts_.door, parts_.node.budgets, *this) {}
 
   Result<void> start() {
-    // Connects before the first request comes.
+    // Connects, and learns the node's state, before the first request comes.
     on_tick();
+    refreshed_.wait_for(kNodeAnswersWithin);
     TRY(door_.start());
     started_ = true;
     return {};
@@ -75,9 +68,51 @@ class HttpService::Impl {
     door_.stop();
   }
   [[nodiscard]] std::uint16_t port() const { return door_.port(); }
-  void on_tick() { static_cast<void>(clients_.now()); }
+  void on_tick() {
+    static_cast<void>(clients_.now());
+    refresh_readiness();
+  }
+
+  [[nodiscard]] bool requires_login() const override { return gate_.requires_login(); }
+  Result<void> admit(Exchange& exchange) override {
+    return gate_.admit(exchange, right_for(exchange.request()));
+  }
+  void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) override {
+    gate_.confirm(exchange.caller(), std::move(refusal), std::move(confirmed));
+  }
+  void on_refusal(Exchange& exchange, const Error& refusal) override {
+    parts_.log.note_refusal(exchange.caller(), action_of(exchange.request()), refusal);
+  }
+  std::optional<Reply> serve_inline(Exchange& exchange) override {
+    return serve_public(exchange.request(), *readiness_, !exchange.account().name.empty());
+  }
+  [[nodiscard]] bool follows(const Request& request) const override { return is_follow(request); }
+  void serve(Exchange& exchange) override { serve_caller(exchange); }
 
  private:
+  // Does not wait for the groups. While one of them hangs, no further request piles up.
+  void refresh_readiness() {
+    if (refreshed_.valid() &&
+        refreshed_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+      return;
+    }
+    const auto asked = Readiness::Clock::now();
+    wire::Request request;
+    request.mutable_routing();
+    const wire::Response routing = ask(parts_.node, Caller::node(), request);
+    request.mutable_stat();
+    std::promise<void> done;
+    refreshed_ = done.get_future();
+    dispatch(parts_.node, {.request = std::move(request), .payload = {}, .caller = Caller::node()},
+             [readiness = readiness_, routing, asked,
+              done = std::move(done)](const Answer& answer) mutable {
+               const wire::Response& response = answer.response;
+               if (response.has_stat())
+                 readiness->update(routing.routing(), response.stat(), asked);
+               done.set_value();
+             });
+  }
+
   // False, and a reply, if the user is above the rate. This is the only check of a write, so the
   // rate never splits one. What is read is counted where it is read.
   [[nodiscard]] bool is_within_rate(Exchange& exchange) {
@@ -100,13 +135,7 @@ class HttpService::Impl {
     const Router& router = parts_.node.router;
     const auto& login = exchange.caller().login;
     if (login) note_key_use(router, *router.users(), *login);
-    const bool counts = !login && right_for(exchange.request()) != Right::kNothing;
-    const Strangers::Visit visit(parts_.strangers, counts ? exchange.caller().address : "");
-    // Everybody may ask for the page, and must not hold a thread for long.
-    constexpr int kStrangerPatienceMs = 5000;
-    if (right_for(exchange.request()) == Right::kNothing) {
-      exchange.set_patience(kStrangerPatienceMs);
-    }
+    const Strangers::Visit visit(parts_.strangers, login ? "" : exchange.caller().address);
     if (!is_within_rate(exchange)) return;
     UserClient client(clients_.now(), gate_, exchange.caller());
     const std::uint64_t body_bytes = exchange.request().body.size();
@@ -114,22 +143,22 @@ class HttpService::Impl {
       charge_bytes(parts_.node, exchange.caller(), RateLimits::Flow::kWrite,
                    bytes - std::min(bytes, body_bytes));
     };
-    serve({.client = client,
-           .streams = streams_,
-           .recent_lines = recent_lines_,
-           .cluster = cluster_,
-           .consumers = consumers_,
-           .ask_node =
-               [this](const Caller& caller, wire::Request request) {
-                 return ask(parts_.node, caller, std::move(request));
-               },
-           .gate = gate_,
-           .latencies = parts_.latencies,
-           .log = parts_.log,
-           .connections = [this] { return door_.connections(); },
-           .charge_write = charge_write,
-           .rejections = rejections_},
-          exchange);
+    http::serve({.client = client,
+                 .streams = streams_,
+                 .recent_lines = recent_lines_,
+                 .cluster = cluster_,
+                 .consumers = consumers_,
+                 .ask_node =
+                     [this](const Caller& caller, wire::Request request) {
+                       return ask(parts_.node, caller, std::move(request));
+                     },
+                 .gate = gate_,
+                 .latencies = parts_.latencies,
+                 .log = parts_.log,
+                 .connections = [this] { return door_.connections(); },
+                 .charge_write = charge_write,
+                 .rejections = rejections_},
+                exchange);
   }
 
   const Parts parts_;
@@ -140,6 +169,9 @@ class HttpService::Impl {
   Rejections rejections_;
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{parts_.node.router, clients_};
+  // Shared with the request that refreshes it, which may outlive the service.
+  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>();
+  std::future<void> refreshed_;
   HttpDoor door_;
   // The node continues without HTTP if it cannot start, and then still needs the clients.
   bool started_ = false;

@@ -4,7 +4,6 @@
 #include <memory>
 #include <string>
 
-#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/http/gate.h"
 #include "server/http/http_door.h"
@@ -23,7 +22,6 @@ class HttpService {
  public:
   struct Parts {
     HttpDoorOptions door;
-    net::Budgets budgets;
     // These outlive the service. After a start, stop() cancels the clients.
     InnerClients& clients;
     const ServiceContext& node;
@@ -43,7 +41,8 @@ class HttpService {
   // kUnavailable if the address cannot be listened on.
   [[nodiscard]] Result<void> start();
   [[nodiscard]] std::uint16_t port() const;
-  // Called every few seconds: the first user changes how the node asks itself.
+  // Called every second. Refreshes what /readyz reports; and the first user changes how the node
+  // asks itself.
   void on_tick();
   // Ends all requests, and waits for that. The node must still serve.
   void stop();

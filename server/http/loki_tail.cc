@@ -158,8 +158,6 @@ Replied follow_loki_lines(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(delay, delay_of(request));
   TRY_ASSIGN(query, loki_query(backend.client, request.parameter("query").value_or("")));
   if (query.metric) return fail(Errc::kInvalidArgument, "only lines can be followed, not numbers");
-  const Follower follower;
-  TRY(follower.check());
   TRY_ASSIGN(tail, open_live_tail(backend.client, query));
   LokiReader reader(backend.client, exchange);
   TRY_ASSIGN(earlier,

@@ -1,4 +1,4 @@
-// What monitoring asks for: health, readiness and the metrics for Prometheus.
+// What monitoring asks for: the state of the cluster, and the metrics for Prometheus.
 
 #include <fmt/format.h>
 #include <prometheus/client_metric.h>
@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <set>
 #include <sstream>
 #include <string>
 #include <utility>
@@ -33,45 +32,6 @@
 #include "storage/format/utf8.h"
 
 namespace lignum::server::http {
-
-Replied show_alive(const Backend& /*backend*/, Exchange& /*exchange*/) {
-  return Reply{.type = "text/plain", .body = "ok\n"};
-}
-
-Replied show_ready(const Backend& backend, Exchange& exchange) {
-  TRY(exchange.request().check_parameters({"verbose"}));
-  TRY_ASSIGN(verbose, exchange.request().flag("verbose"));
-  const Need login{.right = Right::kLogin};
-  // Whoever asks for details learns that they need a login; others get none.
-  if (verbose) TRY(backend.gate.check(exchange.caller(), login, Rules::kNewest));
-  const bool details = backend.gate.check(exchange.caller(), login, Rules::kKnown).has_value();
-  const Caller node = Caller::node();
-  wire::Request request;
-  request.mutable_routing();
-  const wire::Response response = backend.ask_node(node, std::move(request));
-  std::set<std::uint32_t> led;
-  for (const wire::GroupRoute& route : response.routing().groups()) {
-    if (route.has_leader()) led.insert(route.group());
-  }
-  if (response.routing().has_meta_leader()) led.insert(0);
-  std::string text;
-  bool ready = true;
-  for (const wire::GroupStatus& group : backend.stat(node).groups()) {
-    std::string state = "ok";
-    if (!group.damage().empty()) {
-      state = "damaged: " + group.damage();
-    } else if (!led.contains(group.group())) {
-      state = "has no leader";
-    } else if (!group.trouble().empty()) {
-      state = group.trouble();
-    }
-    ready = ready && state == "ok";
-    if (verbose || (details && state != "ok"))
-      text += fmt::format("group {}: {}\n", group.group(), state);
-  }
-  text += ready ? "ready\n" : "not ready\n";
-  return Reply{.status = ready ? 200U : 503U, .type = "text/plain", .body = std::move(text)};
-}
 
 Replied show_cluster(const Backend& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
@@ -196,6 +156,33 @@ void add_rejections(Families& out, const Rejections& rejections) {
            {{.name = "reason", .value = "invalid"}});
   out.counter("http_rate_limited_writes_total", "HTTP writes of users above their write rate",
               static_cast<double>(rejections.rate_limited_requests.load()));
+}
+
+void add_pools(Families& out, const wire::StatReply& stat) {
+  using Pool = wire::PoolStatus;
+  const auto add = [&](MetricType type, std::string name, std::string help, auto value) {
+    out.begin(type, std::move(name), std::move(help));
+    for (const Pool& pool : stat.pools()) {
+      out.add(static_cast<double>((pool.*value)()), {{.name = "pool", .value = pool.name()}});
+    }
+  };
+  add(MetricType::Gauge, "pool_size", "Size of the pool; in bytes for memory", &Pool::size);
+  add(MetricType::Gauge, "pool_used", "The part of the pool that is in use", &Pool::used);
+  add(MetricType::Gauge, "pool_waiting", "Requests that wait for the pool now", &Pool::waiting);
+  add(MetricType::Counter, "pool_waits_total", "Requests that had to wait for the pool",
+      &Pool::waits);
+  add(MetricType::Counter, "pool_refusals_total", "Requests that the pool has refused",
+      &Pool::refusals);
+  out.begin(MetricType::Gauge, "pool_user_used", "What the largest users of the pool hold");
+  for (const Pool& pool : stat.pools()) {
+    for (const wire::PoolAccount& account : pool.largest()) {
+      // Addresses would create an unbounded number of series.
+      if (!account.is_user()) continue;
+      out.add(static_cast<double>(account.used()), {{.name = "pool", .value = pool.name()},
+                                                    {.name = "user", .value = account.name()},
+                                                    {.name = "use", .value = account.use()}});
+    }
+  }
 }
 
 void add_certificate(Families& out, const wire::StatReply& stat) {
@@ -339,6 +326,7 @@ Replied show_metrics(const Backend& backend, Exchange& exchange) {
   out.counter("cpu_seconds_total", "Processor time of the process",
               static_cast<double>(stat.cpu_us()) * kMicrosecond);
   add_rejections(out, backend.rejections);
+  add_pools(out, stat);
   add_certificate(out, stat);
   add_backups(out, stat);
   add_groups(out, stat);

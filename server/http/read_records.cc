@@ -379,9 +379,6 @@ Replied read_records(const Backend& backend, Exchange& exchange) {
   TRY(set_order(request, wish));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
-  std::optional<Follower> follower;
-  if (wish.options.follow) follower.emplace();
-  if (follower) TRY(follower->check());
   TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish)));
   RecordSender(exchange, *tail, {.events = events, .cursor = cursor && !events, .limit = limit})
       .run();

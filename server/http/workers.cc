@@ -14,8 +14,7 @@ Workers::~Workers() { stop(); }
 bool Workers::submit(Task& task) {
   const MutexLock lock(mutex_);
   if (stopping_) return false;
-  if (idle_ <= tasks_.size()) {
-    if (threads_.size() >= threads_max_) return false;
+  if (idle_ <= tasks_.size() && threads_.size() < threads_max_) {
     try {
       threads_.emplace_back([this] { run(); });
     } catch (const std::system_error&) {

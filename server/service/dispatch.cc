@@ -61,7 +61,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kDeleteStream:
       return serve_delete_stream(router, call, std::move(respond));
     case Body::kStat:
-      return serve_stat(router, context.facts, std::move(respond));
+      return serve_stat(context, call, std::move(respond));
     case Body::kSetLogLevel:
       return serve_set_log_level(context.facts, call, std::move(respond));
     case Body::kJoin:

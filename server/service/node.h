@@ -18,6 +18,8 @@
 
 namespace lignum::server {
 
+struct ServiceContext;
+
 // Facts about the process. Filled in by App; the functions are called on lanes.
 struct NodeFacts {
   std::string cluster_id;  // 16 bytes
@@ -55,8 +57,8 @@ struct NodeFacts {
 void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
                   wire::GroupStatus& group);
 
-// Collects the status of every group, including halted ones.
-void serve_stat(const Router& router, const NodeFacts& facts, Respond respond);
+// Collects the status of every group, including halted ones, and of the pools.
+void serve_stat(const ServiceContext& context, const Call& call, Respond respond);
 void serve_set_log_level(const NodeFacts& facts, const Call& call, Respond respond);
 
 }  // namespace lignum::server

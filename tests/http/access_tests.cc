@@ -15,15 +15,10 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/tls/login.h"
-#include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/app.h"
 #include "server/http/backend.h"
-#include "server/http/exchange.h"
-#include "server/http/gate.h"
-#include "server/http/http_door.h"
 #include "server/http/routes.h"
 #include "tests/http/http_client.h"
 #include "tests/http/http_service_test.h"
