@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/app.h"

@@ -39,7 +39,9 @@ class GateTest : public ::testing::Test {
  protected:
   GateTest() { router.note_users_known(); }
   void add_ada() {
-    User ada{.name = "ada", .rules = {{.right = Right::kWrite, .names = "*"}}};
+    User ada{
+        .name = "ada",
+        .rules = {{.right = Right::kWrite, .names = "*"}, {.right = Right::kRead, .names = "*"}}};
     ada.keys.push_back({.number = 1, .hash = net::hash_key("secret")});
     router.set_users(std::make_shared<const AccessTable>(AccessTable{{"ada", ada}}));
   }
