@@ -135,6 +135,10 @@ class LastSearch {
 
   // Receives a record that passes the filter, in the merged order.
   void on_record(std::size_t shard, Offset offset, TimeUs append_time);
+  // Receives the first offset of unreadable records, after the shard's earlier records. They may be
+  // among the last N, so the tail starts before them, unless a later record of their shard is the
+  // oldest of the N or older.
+  void on_unreadable(std::size_t shard, Offset from) { unreadable_.emplace(shard, from); }
   // After on_scanned(): the append time of the first record found. Empty if there is none.
   [[nodiscard]] std::optional<TimeUs> first_time() const;
   // Called after the scan. Returns the start position of each shard, or nothing if too few records
@@ -175,6 +179,7 @@ class LastSearch {
   TimeUs too_short_ = 0;
   std::optional<Window> enough_;
   std::deque<Place> ring_;
+  std::set<std::pair<std::size_t, Offset>> unreadable_;
 };
 
 }  // namespace lignum::net

@@ -552,7 +552,11 @@ void TailReader::scan(Moment now) {
       break;
     }
     if (step.kind == MergeStep::Kind::kGap) {
-      step.shard->clear_gap();  // trimmed meanwhile: no longer among the last
+      // Records that were trimmed meanwhile are no longer among the last.
+      if (const auto gap = step.shard->gap(); gap && gap->reason != Errc::kTrimmed) {
+        last_->on_unreadable(step.shard->index(), gap->from);
+      }
+      step.shard->clear_gap();
       refresh(*step.shard);
     } else if (const auto counted = count_batch(*step.shard); !counted) {
       fail(counted.error());

@@ -33,16 +33,24 @@ ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range
 }
 
 Result<void> ReverseTail::open_window() {
+  TailOptions window = options_;
+  window.start = {.kind = TailStart::Kind::kEarliest};
+  if (range_.from) window.start = {.kind = TailStart::Kind::kOffset, .offset = *range_.from};
   if (end_) {
     // Below the oldest time there should be nothing: one window looks whether that is so.
     start_ = *end_ <= oldest_ ? range_.since : std::max(*end_ - std::min(span_, *end_), oldest_);
-    options_.start = {.kind = TailStart::Kind::kTime, .time = start_};
-    if (start_ <= 0) options_.start = {.kind = TailStart::Kind::kEarliest};
+    if (start_ > 0) window.start = {.kind = TailStart::Kind::kTime, .time = start_};
   } else {
-    options_.start = {.kind = TailStart::Kind::kLast, .count = 1};
+    // Fails if the offset lies above the end.
+    if (range_.from) TRY(client_.tail(window));
+    // The search for the newest match would go on before the range, and report the gaps there.
+    if (range_.from || range_.since > 0) {
+      window = {.streams = window.streams, .shard = window.shard, .skip_gaps = window.skip_gaps};
+    }
+    window.start = {.kind = TailStart::Kind::kLast, .count = 1};
   }
-  options_.until = end_;
-  TRY_ASSIGN(opened, client_.tail(options_));
+  window.until = end_;
+  TRY_ASSIGN(opened, client_.tail(std::move(window)));
   window_ = std::move(opened);
   return {};
 }
@@ -73,6 +81,12 @@ bool ReverseTail::take(const ReadRecord& record) {
   return bytes_ <= kWindowBytesMax || end_.value_or(start_) - start_ <= 1;
 }
 
+bool ReverseTail::take(const Gap& gap) {
+  if ((range_.from && gap.to <= *range_.from) || (range_.to && gap.from >= *range_.to))
+    return false;
+  return gaps_.emplace(gap.stream_id, gap.shard, gap.to).second;
+}
+
 bool ReverseTail::is_at_start() const {
   return everything_read_ || (end_ && *end_ <= range_.since);
 }
@@ -90,6 +104,7 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
       TRY(open_window());
     }
     TRY_ASSIGN(item, window_->next(wait));
+    if (const auto* gap = std::get_if<Gap>(&item); gap != nullptr && !take(*gap)) continue;
     const auto* record = std::get_if<ReadRecord>(&item);
     if (record != nullptr && !end_) {
       // Unreadable records may follow it, so this window is read to its end, too.
@@ -100,8 +115,9 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
       return item;
     } else if (end_) {
       close_window(false);
-    } else if (newest_) {
-      end_ = *newest_ + 1;
+    } else if (newest_ || range_.from) {
+      // Without records, the last window still finds out whether `from` was trimmed.
+      end_ = newest_.value_or(0) + 1;
       window_.reset();
     } else {
       break;

@@ -7,7 +7,9 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "net/client/client.h"
@@ -55,6 +57,8 @@ class ReverseTail final : public Tail {
   void close_window(bool too_large);
   // Keeps a record of the window. False if the window has too many.
   [[nodiscard]] bool take(const ReadRecord& record);
+  // True if the gap lies in the range, and was not reported before.
+  [[nodiscard]] bool take(const Gap& gap);
 
   Client& client_;
   TailOptions options_;
@@ -70,6 +74,8 @@ class ReverseTail final : public Tail {
   std::size_t bytes_ = 0;
   std::optional<OwnedRecord> shown_;
   std::vector<FieldView> fields_;
+  // The ends of the reported gaps. A gap has no time, so several windows may meet it.
+  std::set<std::tuple<StreamId, ShardNumber, Offset>> gaps_;
   bool everything_read_ = false;
   bool stopped_ = false;
 };

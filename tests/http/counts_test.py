@@ -125,6 +125,15 @@ class Counts(unittest.TestCase):
         self.assertEqual(self.rows("scripts", "订单\u3000失败"), [{"records": 1}])
         self.assertEqual(self.rows("scripts", "-g", "straß", "--query", "ошибка"), [{"records": 1}])
 
+    def test_a_start_outside_the_shard_is_reported_in_every_order(self):
+        self.fill("trimmed", "abcdef")
+        for end in [4, 6]:
+            self.logctl("streams", "trim", "trimmed/0", "--before", str(end), "--yes")
+            for order in [[], ["-r"], ["-r", "-g", "z"], ["--order", "event-time"]]:
+                self.assertIn(f"2 to {end - 1} are gone",
+                              self.logctl("read", "trimmed/0", "--from", "2", *order, fails=True).stderr)
+                self.assertIn("above its end", self.logctl("read", "trimmed/0", "--from", "7", *order, fails=True).stderr)
+
     def test_requests_beyond_a_limit_are_refused(self):
         self.fill("small", [" ".join(f"name{i}=1" for i in range(21))])
         for words, message in [(["count", "small", "--by", "a,b,c"], "two fields at most"),
