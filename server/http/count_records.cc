@@ -52,9 +52,10 @@ Result<CountBy> count_by(const Request& request) {
   const auto text = request.parameter("step");
   if (!text) return by;
   const auto step = parse_duration(*text);
-  if (!step || *step < std::chrono::milliseconds(1)) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("step: '{}' must be a duration such as 10s or 1m", *text));
+  if (!step || step->count() <= 0 || step->count() % 1000 != 0) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("step: '{}' must be a duration in whole milliseconds, such as 10s", *text));
   }
   if (by.interval > 0 || !by.second_field.empty() || (by.level && !by.field.empty()) ||
       !by.of.empty()) {

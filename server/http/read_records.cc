@@ -56,9 +56,9 @@ std::vector<std::string> split(std::string_view names) {
 Result<std::optional<TimeUs>> time_of(const Request& request, std::string_view name, TimeUs now) {
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
-  const auto zone_name = request.parameter("tz");
-  TRY_ASSIGN(zone, zone_name ? TimeZone::named(*zone_name) : TimeZone::local());
-  const auto time = parse_time(*text, now, zone);
+  const auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
+  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
+  const auto time = parse_time(*text, now, *zone);
   if (time) return *time;
   return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
 }
@@ -131,9 +131,10 @@ Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by) {
   TRY(set_shard(request, wish));
   TRY(set_start(request, since, wish));
   const bool resumes = options.start.kind == TailStart::Kind::kCursor;
-  if (reverse && (follow || resumes || request.parameter("last"))) {
+  TRY_ASSIGN(cursor, request.flag("cursor"));
+  if (reverse && (follow || cursor || resumes || request.parameter("last"))) {
     return fail(Errc::kInvalidArgument,
-                "reverse shows what is there now; use it without follow, after and last");
+                "reverse shows what is there now; use it without follow, cursor, after and last");
   }
   std::string text = request.parameter("query").value_or("");
   // What is wrong is told of the text that the caller wrote.
@@ -244,7 +245,7 @@ void RecordSender::run() {
 void RecordSender::take(const Gap& gap) {
   if (!piece_.empty()) flush(cursor_before(gap));
   tell("gap", gap_json(gap));
-  if (options_.events || !unreadable_text(gap)) return;
+  if (options_.events) return;
   exchange_.write(fmt::format("{{\"gap\":{}}}\n", gap_json(gap)));
 }
 
@@ -367,7 +368,7 @@ Result<void> set_order(const Request& request, RecordWish& wish) {
 Replied read_records(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
-                                "order", "follow", "shard", "from", "cursor", "after"}));
+                                "order", "follow", "shard", "from", "cursor", "after", "tz"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   const std::string by = request.parameter("by").value_or("event");

@@ -32,6 +32,8 @@ class Counts(unittest.TestCase):
     def setUpClass(cls):
         folder = tempfile.TemporaryDirectory()
         cls.addClassCleanup(folder.cleanup)
+        # No answer may depend on the zone of the node.
+        os.environ["TZ"] = "JST-9"
         cls.node = Node(PROGRAMS, pathlib.Path(folder.name))
         cls.addClassCleanup(cls.node.stop)
 
@@ -133,6 +135,17 @@ class Counts(unittest.TestCase):
                 self.assertIn(f"2 to {end - 1} are gone",
                               self.logctl("read", "trimmed/0", "--from", "2", *order, fails=True).stderr)
                 self.assertIn("above its end", self.logctl("read", "trimmed/0", "--from", "7", *order, fails=True).stderr)
+            for order in ["", "&reverse=true", "&order=event-time"]:
+                lines = objects(self.node.request(f"/v1/streams/trimmed/records?shard=0&from=2{order}"))
+                self.assertEqual([line["gap"] for line in lines if "gap" in line],
+                                 [{"stream": "trimmed", "shard": 0, "from": 2, "to": end, "reason": "trimmed"}])
+        self.assertEqual(self.node.request("/v1/streams/trimmed/records"), "")
+
+    def test_http_reads_times_in_utc_or_the_given_zone(self):
+        self.fill("zones", ["2025-03-01T20:00:00Z tick"])
+        for parameters, records in [("since=2025-03-02", 0), ("since=2025-03-02&tz=Asia/Tokyo", 1)]:
+            self.assertEqual(self.http("zones", parameters), [{"records": records}])
+            self.assertEqual(len(objects(self.node.request(f"/v1/streams/zones/records?{parameters}"))), records)
 
     def test_requests_beyond_a_limit_are_refused(self):
         self.fill("small", [" ".join(f"name{i}=1" for i in range(21))])
@@ -141,9 +154,10 @@ class Counts(unittest.TestCase):
                                (["tail", "small", "-n", "1000001"], "at most the last"),
                                (["read", "small", "-C", "10001"], "-C")]:
             self.assertIn(message, self.logctl(*words, fails=True).stderr)
-        for parameters in ["tz=Mars/Olympus", "tz=/etc/localtime", "shard=4294967296"]:
+        for parameters in ["counts?tz=Mars/Olympus", "counts?tz=/etc/localtime", "counts?shard=4294967296",
+                           "counts?step=1500us", "records?reverse=true&cursor=true"]:
             with self.assertRaises(urllib.error.HTTPError) as refused:
-                self.http("small", parameters)
+                self.node.request(f"/v1/streams/small/{parameters}")
             self.assertEqual(refused.exception.code, 400)
             refused.exception.close()
         self.assertIn(", ...", self.logctl("count", "small", "colour>1").stderr)
