@@ -225,9 +225,11 @@ Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
   if (has_since && until < options.event_since.value_or(options.start.time)) {
     return fail(Errc::kInvalidArgument, "the end is before the beginning: exchange the two times");
   }
-  if (until == now) options.follow = false;
-  if (!options.follow && until >= now) return {};
-  if (options.follow || arguments.by == "append") options.until = until;
+  if (until == now) {
+    options.follow = false;
+    return {};
+  }
+  if (options.follow || (arguments.by == "append" && until < now)) options.until = until;
   if (arguments.by != "append") options.query += " " + until_text(until);
   return {};
 }

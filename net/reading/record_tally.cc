@@ -34,6 +34,8 @@ namespace lignum {
 namespace {
 
 constexpr TimeUs kSecondUs = 1'000'000;
+// The shortest time after which a local date can recur.
+constexpr TimeUs kYearUs = kSecondUs * 86'400 * 364;
 constexpr std::size_t kBarMax = 40;
 constexpr std::size_t kNameMax = 60;
 // What the node of a std::map takes beside its element, with the allocator's header.
@@ -347,6 +349,12 @@ std::string key_cell(const std::optional<std::string>& key) {
   return key ? shortened(visible(*key)) : "(none)";
 }
 
+// "2026 "
+std::string year_text(TimeUs time, Zone zone) {
+  const std::string text = rfc3339(time, zone);
+  return text.substr(0, text.find('-', 1)) + ' ';
+}
+
 // The lines below a table that say what is not exact.
 std::string caveats(const std::vector<RecordTally::Row>& rows, std::uint64_t error_max) {
   std::string text;
@@ -379,9 +387,12 @@ std::string RecordTally::chart(Zone zone) const {
   const std::vector<Row> all = printed_rows();
   std::uint64_t most = 1;
   for (const Row& row : all) most = std::max(most, row.records);
+  const bool needs_years =
+      !all.empty() && all.back().group.time - all.front().group.time >= kYearUs;
   for (const Row& row : all) {
     std::vector<std::string>& cells = lines.emplace_back();
     std::ranges::transform(keys_of(row, zone), std::back_inserter(cells), key_cell);
+    if (needs_years) cells.front().insert(0, year_text(row.group.time, zone));
     cells.resize(names.size(), "(others)");
     cells.push_back(grouped(row.records));
     if (row.numbers.count > 0) {

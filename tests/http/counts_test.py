@@ -147,6 +147,16 @@ class Counts(unittest.TestCase):
             self.assertEqual(self.http("zones", parameters), [{"records": records}])
             self.assertEqual(len(objects(self.node.request(f"/v1/streams/zones/records?{parameters}"))), records)
 
+    def test_until_applies_in_the_future_and_before_1970(self):
+        self.logctl("streams", "create", "years")
+        times = ["2024-03-01T00:00:00Z", "2025-03-01T00:00:00Z", "2200-03-01T00:00:00Z"]
+        self.logctl("append", "years", "--records", text="\n".join(json.dumps({"msg": at, "event_time": at}) for at in times))
+        for until, records in [("2199-01-01", 2), ("now", 3), ("1969-12-31T23:59:59.5Z", 0)]:
+            self.assertEqual(self.rows("years", "--until", until), [{"records": records}])
+            self.assertEqual(len(self.logctl("read", "years", "--until", until).stdout.splitlines()), records)
+        table = self.logctl("count", "years", "--by", "1d").stdout
+        self.assertEqual([line[:11] for line in table.splitlines()], ["2024 Mar 01", "2025 Mar 01", "2200 Mar 01"])
+
     def test_requests_beyond_a_limit_are_refused(self):
         self.fill("small", [" ".join(f"name{i}=1" for i in range(21))])
         for words, message in [(["count", "small", "--by", "a,b,c"], "two fields at most"),
