@@ -260,6 +260,9 @@ def check_tenants(node, loki):
     tenant("fake").push({"app": "multi"}, [(at, "of fake")])
     loki.push({"app": "multi"}, [(at, '{"__tenant_id__":"a"}')])
     tenant("b").push({"app": "multi-b", "__tenant_id__": "a"}, [(at, "claims a")])
+    for label in ("__tenant_id__", "__tenant.id__"):
+        tenant("fake").push({"app": "claims", label: "a"}, [(at, "claims a")])
+    expect("claims without a tenant", [len(tenant(name).lines('{app="claims"}')) for name in ("a", "fake")], [0, 2])
     for name in names:
         expect(f"lines of {name}", tenant(name).lines('{app="multi"}'), [(at, f"of {name}")])
     expect("two tenants", len(tenant("a|b").lines('{app="multi"}')), 2)
