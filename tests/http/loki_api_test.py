@@ -249,6 +249,22 @@ def check_index(node, loki):
     expect("values", loki.get("detected_field/a/values", query=both, **HOUR, step="10s"), {"values": ["1", "2"]})
 
 
+def check_parameters_find_each_pushed_level(node, loki):
+    levels = ["Warning", "Information", "SEVERE", "D", "verbose", "dpanic", "NOTICE+2", "audit", "30", "50", ""]
+    for level in levels:
+        loki.push({"app": "levels", "level": level}, [(T0, f"at '{level}'")])
+    wanted = {f'level="{level}"': {level} for level in levels}
+    wanted |= {'level=~"SEVERE|Warning|audit"': {"SEVERE", "Warning", "audit"}, 'level=~"(?i)(severe|d)"': {"SEVERE", "D"},
+               'level=~"Inf.*|.0"': {"Information", "30", "50"}, 'level=~".+"': set(levels) - {""}}
+    wanted |= {matcher.replace("=~", "!~").replace("=", "!="): set(levels) - found for matcher, found in wanted.items()}
+    queries = {'{app="levels"} | level >= 40 | __error__=""': {"50"}}
+    for matcher, found in wanted.items():
+        # The nodes apply the first matcher, the pipeline the second.
+        queries |= {f'{{app="levels", {matcher}}}': found, f'{{app="levels"}} | decolorize | {matcher}': found}
+    for query, found in queries.items():
+        expect(query, {line[4:-1] for _, line in loki.lines(query, **HOUR)}, found)
+
+
 def check_tenants(node, loki):
     def tenant(name):
         return Loki(node, {"X-Scope-OrgID": name})
