@@ -113,6 +113,8 @@ std::shared_ptr<SSL_CTX> make_tls_context() {
   CHECK(SSL_CTX_set_ciphersuites(raw,
                                  "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:"
                                  "TLS_AES_256_GCM_SHA384") == 1);
+  // For TLS 1.2: only AEAD ciphers with forward secrecy (RFC 9325, section 4.2).
+  CHECK(SSL_CTX_set_cipher_list(raw, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1);
   SSL_CTX_set_cert_verify_callback(raw, TlsEngine::Pipe::check_peer, nullptr);
   return context;
 }

@@ -33,8 +33,8 @@ inline constexpr std::string_view kNodeServerName = "lignum";
 using PeerKeys = std::vector<std::string>;
 
 // Settings that all our connections share: no tickets, no early data, no renegotiation, and groups
-// that the configuration of the machine cannot change. Engines with this context accept
-// certificates only by their key.
+// and AEAD cipher suites that the configuration of the machine cannot change. Engines with this
+// context accept certificates only by their key.
 [[nodiscard]] std::shared_ptr<SSL_CTX> make_tls_context();
 // The same for connections between Lignum's own programs: only TLS 1.3, with keys as nodes have.
 [[nodiscard]] std::shared_ptr<SSL_CTX> make_node_context();
