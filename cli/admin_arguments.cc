@@ -233,7 +233,15 @@ void BackupArguments::declare(CLI::App& app) {
        {create, add_verb("ls", "List the backups: when, how large, complete or not"),
         add_verb("verify", "Read every backup and check that it can be restored")}) {
     verb->add_option("-o,--output", output, "table or json [table]");
+    verb->add_option("--key-file", keys.key_file, "File with backup keys; the first one encrypts")
+        // An unset shell variable must not turn encryption off.
+        ->check([](const std::string& path) { return path.empty() ? "it is empty" : ""; });
+    if (verb == create) continue;
+    verb->add_option("--cluster-key", keys.clusters,
+                     "Also trust backups that this public key signed; may be repeated")
+        ->allow_extra_args(false);
   }
+  backup->add_subcommand("key", "Print a new key for encrypting backups");
   CLI::App* remove = add_verb("rm", "Delete all backups of one cluster");
   remove->add_option("CLUSTER", cluster, "Its id, as 'logctl backup ls' shows it")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
@@ -242,11 +250,13 @@ void BackupArguments::declare(CLI::App& app) {
 Result<Verb> BackupArguments::verb(const CLI::App& backup) const {
   TRY_ASSIGN(format, parse_list_format(output));
   const std::string& name = backup.get_subcommands().front()->get_name();
-  if (name == "ls") return BackupListOptions{.url = url, .format = format};
-  if (name == "verify") return BackupVerifyOptions{.url = url, .format = format};
+  if (name == "ls") return BackupListOptions{.url = url, .keys = keys, .format = format};
+  if (name == "verify") return BackupVerifyOptions{.url = url, .keys = keys, .format = format};
+  if (name == "key") return BackupKeyOptions{};
   if (name == "rm") return BackupRemoveOptions{.url = url, .cluster = cluster, .yes = yes};
   TRY_ASSIGN(bytes, rate_flag("--rate", rate));
-  BackupCreateOptions options{.url = url, .rate = bytes, .keep = {}, .format = format};
+  BackupCreateOptions options{
+      .url = url, .key_file = keys.key_file, .rate = bytes, .keep = {}, .format = format};
   if (keep) {
     TRY_ASSIGN(duration, flag_value("--keep", parse_wait(*keep)));
     options.keep = duration;

@@ -49,6 +49,7 @@ struct BackupArguments {
   std::string output = "table";
   std::optional<std::string> rate;
   std::optional<std::string> keep;
+  BackupReadKeys keys;
   std::string cluster;
   bool yes = false;
 

@@ -197,17 +197,19 @@ lignum_library(lignum_backup
     backup/backup_check.cc
     backup/backup_expiry.cc
     backup/backup_folder.cc
+    backup/backup_keys.cc
     backup/backup_run.cc
     backup/bundle.cc
     backup/cluster_reader.cc
     backup/group_copy.cc
   PUBLIC lignum_vocabulary lignum_schema lignum_wire_schema lignum_formats
-  PRIVATE fmt::fmt OpenSSL::Crypto)
+  PRIVATE lignum_tls fmt::fmt OpenSSL::Crypto)
 
 # The edges of backups: directories, S3, sockets and clocks.
 lignum_library(lignum_backup_edges
   SOURCES
     backup/directory_store.cc
+    backup/key_file.cc
     backup/live_backup.cc
     backup/store_url.cc
   APART

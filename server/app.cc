@@ -356,6 +356,11 @@ NodeFacts App::Impl::node_facts() {
       .set_log_level = [this](std::string_view level) { return change_log_level(level); },
       .make_user_key = mint_user_key,
       .cluster_key = [this] { return keys_.public_key(); },
+      .sign_backup =
+          [this](std::string_view digest) {
+            const auto keys = keys_.keys();
+            return keys ? keys->sign_backup(digest) : std::string();
+          },
       .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
       .certificate = [this] { return certificate_->status(); }};
 }
@@ -374,7 +379,7 @@ Result<void> App::Impl::open_http() {
       .latencies = latencies_,
       .strangers = strangers_,
       .log = front_ends_->access_log(),
-      .host_names = settings_.options.tls_names});
+      .host_names = names_of_node(settings_.options)});
   const auto started = http_->start();
   if (started) return {};
   http_.reset();

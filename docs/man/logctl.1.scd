@@ -27,6 +27,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *context* *ls*|*use*|*add*|*show*|*rm*++
 *logctl* *users* *add*|*set*|*ls*|*rm*|*key*++
 *logctl* *backup* *create*|*ls*|*verify*|*rm* _URL_++
+*logctl* *backup* *key*++
 *logctl* *login* [_CONTEXT_]++
 *logctl* *logout* [_CONTEXT_]++
 *logctl* *whoami*++
@@ -388,6 +389,10 @@ _URL_ is a directory that exists, or s3://BUCKET/PATH. S3 needs the variables AW
 AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for other stores than Amazon's: in the environment, or in
 /etc/lignum/backup.env. Only *create* needs a cluster.
 
+The cluster signs each backup. *ls* and *verify* trust the cluster of the login or token, and each public key
+given with *--cluster-key* _KEY_. *--key-file* _FILE_ names the backup keys: *create* encrypts with the first
+one, and *ls* and *verify* decrypt with any of them.
+
 *backup create* _URL_ [*--rate* _RATE_] [*--keep* _DURATION_]
 	Copies what the last backup lacks: the new one has every record that was acknowledged
 	before it began. Needs the right _admin_. The exit status is 10 if records are missing; the first line
@@ -398,8 +403,10 @@ AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for other stores than Amazon's:
 	status is 7 if an object of one is missing or archived. In a bucket with versioning it also lists deleted
 	backups whose versions remain; *verify* and *logd restore* read those, too.
 *backup verify* _URL_
-	Reads every backup and checks that it can be restored. The exit status is 7 if one is damaged, else 10 if
-	one is incomplete.
+	Reads every backup and checks that it can be restored. The exit status is 7 if one is damaged, has an
+	untrusted signature or cannot be decrypted, else 10 if one is incomplete.
+*backup key*
+	Prints a new key for encrypting backups. Without that key they cannot be restored.
 *backup rm* _URL_ _CLUSTER_ [*--yes*]
 	Deletes all backups of one cluster, after asking.
 

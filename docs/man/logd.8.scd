@@ -10,7 +10,7 @@ logd - serve a durable log
 *logd* *check-config* [*--config* _FILE_]++
 *logd* *--print-config* [_flags_]++
 *logd* *recover-group* [*--data* _DIR_] [*--group* _N_] [*--survivors* _FILE_... [*--dry-run*]]++
-*logd* *restore* _BACKUPS_ [*--data* _DIR_] [*--at* _TIME_] [*--cluster* _ID_] [*--dry-run*]
+*logd* *restore* _BACKUPS_ [*--data* _DIR_] [*--at* _TIME_] [*--cluster* _ID_] [*--cluster-key* _KEY_] [*--dry-run*]
 
 # DESCRIPTION
 
@@ -122,6 +122,10 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 *--backup-rate* _RATE_ (*LOGD_BACKUP_RATE*, _backup.rate_)
 	Records that a backup reads in a second, or unlimited. Default: 20MiB/s.
 
+*--backup-key-file* _FILE_ (*LOGD_BACKUP_KEY_FILE*, _backup.key_file_)
+	Encrypt backups with the first key in this file; *restore* decrypts with any of them. *logctl backup key*
+	prints a new key. Default: none; backups are signed, but not encrypted.
+
 *--limits-connections* _N_ (*LOGD_LIMITS_CONNECTIONS*, _limits.connections_)
 	Connections served at once. Default: 4096.
 
@@ -161,6 +165,10 @@ docs/operating/backup.md describes each step. If it is killed, run it again.
 
 *--at* _TIME_
 	Take the newest backup that is not later than this.
+
+*--cluster-key* _KEY_
+	Accept only a backup that this public key signed: the last part of a login line. Without it, a backup key
+	or *--old-cluster-is-gone*, the backup is not authenticated, and *restore* prints a warning.
 
 *--cluster* _ID_
 	Take a backup of this cluster, if there are several in _BACKUPS_.

@@ -19,6 +19,7 @@
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_folder.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
@@ -264,8 +265,11 @@ class Restore {
   Result<void> read_catalogue() {
     TRY_ASSIGN(state, folder_.state(backup_.groups(0)));
     for (const schema::StatePair& pair : state.pairs()) {
-      TRY(catalogue_.restore(pair.key(), pair.value()));
-      if (pair.key().starts_with('u')) outcome_.users.push_back(pair.key().substr(1));
+      if (pair.key().starts_with('u')) {
+        TRY(restore_user(pair));
+      } else {
+        TRY(catalogue_.restore(pair.key(), pair.value()));
+      }
     }
     if (!catalogue_.cluster()) return fail(Errc::kCorrupt, "the catalogue of the backup is empty");
     catalogue_.begin_anew(
@@ -273,6 +277,16 @@ class Restore {
         {.replica = self_, .address = {}, .command_version = net::kCommandVersion}, options_.token);
     outcome_.streams = catalogue_.table()->streams().size();
     return {};
+  }
+
+  Result<void> restore_user(const schema::StatePair& pair) {
+    schema::UserRecord user;
+    if (!user.ParseFromString(pair.value())) {
+      return fail(Errc::kCorrupt, "a user in the catalogue of the backup cannot be decoded");
+    }
+    if (!options_.keep_user_keys) user.clear_keys();
+    outcome_.users.push_back(pair.key().substr(1));
+    return catalogue_.restore(pair.key(), user.SerializeAsString());
   }
 
   Result<void> write_groups() {

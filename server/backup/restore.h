@@ -37,6 +37,8 @@ struct RestoreOptions {
     return Result<void>();
   };
   SegmentStoreOptions segments;
+  // If false, users keep their rights but lose their keys. Only for an authenticated backup.
+  bool keep_user_keys = false;
 };
 
 struct RestoreOutcome {

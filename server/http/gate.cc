@@ -157,7 +157,8 @@ Result<void> Gate::check_head(Exchange& exchange, Right right) const {
   if (!is_public && users->empty() && !node_.access.insecure) TRY(check_proxy(request));
   // A browser keeps logins by host name, so a rebinding page has none.
   const bool serves_anybody = users->empty() || node_.access.insecure;
-  if (serves_anybody && exchange.terms().loopback &&
+  // Load balancers send probes under any name, and neither a probe nor the page has data.
+  if (serves_anybody && (!is_public || exchange.terms().loopback) &&
       acting_user(*users, exchange.caller()) == nullptr) {
     TRY(check_host(request));
   }
@@ -172,15 +173,17 @@ Result<void> Gate::check_host(const Request& request) const {
   const bool is_address =
       name.starts_with('[') || name.find_first_not_of("0123456789.") == std::string::npos;
   if (is_address) return {};
-  const std::string known = "localhost,*.localhost," + host_names_;
-  for (const auto part : known | std::views::split(',')) {
-    const std::string pattern(part.begin(), part.end());
-    if (::fnmatch(pattern.c_str(), name.c_str(), FNM_CASEFOLD) == 0) return {};
+  const auto matches = [&name](const std::string& pattern) {
+    return ::fnmatch(pattern.c_str(), name.c_str(), FNM_CASEFOLD) == 0;
+  };
+  if (matches("localhost") || matches("*.localhost") || std::ranges::any_of(host_names_, matches)) {
+    return {};
   }
+  constexpr std::size_t kHostNameMax = 253;
   return fail(Errc::kPermissionDenied,
-              fmt::format("this node serves clients without a login only as localhost, not as {}; "
-                          "add a user and log in, or add the name to the setting tls.names",
-                          name));
+              fmt::format("this node serves clients without a login only under its own names, not "
+                          "as {}; add a user and log in, or add the name to the setting tls.names",
+                          name.substr(0, kHostNameMax)));
 }
 
 Result<void> Gate::check_writer(const Request& request, const Caller& caller) const {

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "raft/base/error.h"
 #include "server/http/gate.h"
@@ -28,8 +29,8 @@ class HttpService {
     const Latencies& latencies;
     Strangers& strangers;
     AccessLog& log;
-    // The setting tls.names; see Gate.
-    std::string host_names;
+    // The names of this node; see Gate.
+    std::vector<std::string> host_names;
   };
 
   explicit HttpService(Parts parts);

@@ -82,6 +82,10 @@ class NodeKeys {
   std::shared_ptr<const net::TlsClient> client_ GUARDED_BY(mutex_);
 };
 
+// Returns the names and addresses by which clients reach this node: localhost, the machine's name,
+// the hosts of `listen`, `advertise` and `http`, and tls.names.
+[[nodiscard]] std::vector<std::string> names_of_node(const Options& options);
+
 // Keeps the certificate that a node shows to foreign programs, such as browsers and curl: the one
 // of the operator, whose files are read again when they change, or one that the cluster signs.
 //

@@ -46,6 +46,10 @@ struct NodeFacts {
   std::function<std::string()> make_user_key = nullptr;
   // The public key of the cluster, for login lines. Empty while the node has no token.
   std::function<std::string()> cluster_key = [] { return std::string(); };
+  // As ClusterKeys::sign_backup(). Returns an empty string while the node has no token.
+  std::function<std::string(std::string_view digest)> sign_backup = [](std::string_view) {
+    return std::string();
+  };
   // Empty if the node makes no backups.
   std::function<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
   // Empty while the node has no certificate.

@@ -1,6 +1,7 @@
 #include "server/service/read.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <memory>
@@ -14,6 +15,7 @@
 #include "net/proto/counts.pb.h"
 #include "net/query/query.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -276,10 +278,27 @@ void read(Group& group, const wire::ReadGroupRequest& wanted, std::int64_t deadl
       });
 }
 
+Answer sign_backup_digest(const NodeFacts& facts, const std::string& digest) {
+  constexpr std::size_t kSha256Bytes = 32;
+  if (digest.size() != kSha256Bytes) {
+    return failure(Error(Errc::kInvalidArgument, "the digest of a backup must have 32 bytes"));
+  }
+  std::string signature = facts.sign_backup(digest);
+  if (signature.empty()) {
+    return failure(Error(Errc::kUnavailable, "this node has no token yet to sign a backup with"));
+  }
+  Answer answer;
+  answer.response.mutable_read_group()->set_signature(std::move(signature));
+  return answer;
+}
+
 }  // namespace
 
 void serve_read_group(const Router& router, const NodeFacts& facts, const Call& call,
                       Respond respond) {
+  if (call.request.read_group().has_sign()) {
+    return respond(sign_backup_digest(facts, call.request.read_group().sign()));
+  }
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto use = [wanted = call.request.read_group(), deadline = call.deadline_monotonic_us,
                     cluster_key = facts.cluster_key(),

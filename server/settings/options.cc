@@ -250,6 +250,8 @@ const std::vector<Setting>& settings_table() {
        "age at which backups are deleted, except for the newest (or forever)"},
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
        "records that a backup reads in a second (such as 50MiB/s, or unlimited)"},
+      {"backup.key_file", text(&Options::backup_key_file),
+       "encrypt backups with the first key in this file (see logctl backup key)"},
       {"limits.connections", count(&Options::connections_max, 1, 65536),
        "connections served at once (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),

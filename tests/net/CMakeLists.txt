@@ -28,8 +28,8 @@ lignum_test(logger_tests SOURCES log_queue_tests.cc log_text_tests.cc logger_tes
 add_executable(logger_bench logger_bench.cc)
 target_link_libraries(logger_bench PRIVATE lignum_flags lignum_client fmt::fmt)
 
-lignum_test(bundle_tests SOURCES bundle_tests.cc
-  LIBRARIES lignum_backup lignum_formats LABELS unit)
+lignum_test(bundle_tests SOURCES backup_key_tests.cc bundle_tests.cc
+  LIBRARIES lignum_backup lignum_formats fmt::fmt LABELS unit)
 
 lignum_test(message_tests SOURCES message_tests.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)

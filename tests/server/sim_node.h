@@ -16,12 +16,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "jepsen/sim/sim_disk.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
+#include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -42,6 +44,12 @@
 #include "tests/server/manual_world.h"
 
 namespace lignum::server::testing {
+
+// The keys with which simulated nodes sign backups.
+inline const net::ClusterKeys& keys_of_sim_cluster() {
+  static const auto kKeys = *net::ClusterKeys::derive(std::string(64, 'f'));
+  return *kKeys;
+}
 
 // How a node's logs are made and opened; the tests of the node run over more than one kind.
 struct LogFactory {
@@ -202,7 +210,10 @@ class SimNode {
             .cpu_us = [] { return std::int64_t{1}; },
             .connections = [] { return 1U; },
             .set_log_level = nullptr,
-            .make_user_key = [number = 0]() mutable { return fmt::format("lgn_{}", ++number); }};
+            .make_user_key = [number = 0]() mutable { return fmt::format("lgn_{}", ++number); },
+            .cluster_key = [] { return keys_of_sim_cluster().public_key(); },
+            .sign_backup =
+                [](std::string_view digest) { return keys_of_sim_cluster().sign_backup(digest); }};
   }
 
   std::unique_ptr<storage::Directory> root_;
