@@ -159,9 +159,7 @@ std::string_view news_of_first_user(Session& session) {
            "login'.";
   }
   return "The nodes still serve everybody, because they run with --insecure. Give each program its "
-         "login, then restart them without it (docs/operating/cluster.md).\n"
-         "Older versions sent the cluster's token unencrypted. If strangers may have listened, "
-         "renew it.";
+         "login, then restart them without it (docs/operating/cluster.md).";
 }
 
 }  // namespace

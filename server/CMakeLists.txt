@@ -224,7 +224,7 @@ lignum_library(lignum_edges
     process/logging.cc
     process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads
-  PRIVATE lignum_client lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
+  PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
 
 # The data directory of a new cluster from a backup.
 lignum_library(lignum_restore

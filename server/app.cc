@@ -52,9 +52,11 @@
 #include "server/process/work_pool.h"
 #include "server/service/dispatch.h"
 #include "server/service/node.h"
+#include "server/service/rights.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "server/start_steps.h"
+#include "storage/format/data_layout.h"
 #include "storage/format/file.h"
 #include "storage/node/identity_file.h"
 
@@ -85,8 +87,8 @@ class App::Impl {
   void reload(const Result<Settings>& settings);
 
  private:
-  // Stores the token of a data directory that had none, and group 0 has one.
-  [[nodiscard]] Result<void> keep_token();
+  // Fails if group 0 has retired the token of this node.
+  [[nodiscard]] Result<void> check_token() const;
   // Ends the process at once.
   [[noreturn]] void end(const Error& why);
   Result<void> open_groups();
@@ -158,10 +160,8 @@ void App::Impl::watch_directory() {
   if (there || there.error().code() != Errc::kNotFound) {
     links_->on_tick();
     format_raised_ = format_raised_ || raise_format(*storage_, host_->router().table().get());
-    if (const auto kept = keep_token(); !kept) {
-      logging_.write(Severity::kWarn,
-                     "the cluster's token is not stored yet: " + kept.error().message());
-    }
+    if (const auto valid = check_token(); !valid) end(valid.error());
+    refresh_users(host_->router());
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
     if (http_) http_->on_tick();
@@ -175,10 +175,13 @@ void App::Impl::watch_directory() {
           ". New records would be lost, so the node stops; see docs/operating/disk-failure.md"));
 }
 
-Result<void> App::Impl::keep_token() {
-  const std::string token = host_->router().cluster_token();
-  keys_.learn(token);
-  return token_file_->store(token);
+Result<void> App::Impl::check_token() const {
+  if (host_->router().token_state() != TokenState::kRetired) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("the token of this node was rotated and cannot be used again: put the "
+                          "cluster's current token into {}/{}. If it is lost, rotate again "
+                          "(docs/operating/access.md)",
+                          settings_.options.data, storage::kTokenFileName));
 }
 
 void App::Impl::end(const Error& why) {
@@ -208,6 +211,8 @@ Result<void> App::Impl::open_groups() {
   const Options& options = settings_.options;
   token_file_ = std::make_unique<TokenFile>(storage_->root(), options.data);
   TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_));
+  logging_.redact(token_file_->token());
+  keys_.learn(token_file_->token());
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_workers, .queue_max = SIZE_MAX});
   const std::size_t cores = std::max(2U, std::thread::hardware_concurrency());
@@ -243,15 +248,15 @@ Result<void> App::Impl::open_groups() {
       },
       .boot_ports = *boot_ports_,
       .defaults = stream_defaults(options),
-      .new_token = token_file_->token().empty() ? mint_token() : token_file_->token(),
+      .cluster_key = keys_.public_key(),
       .raft = raft_options(mint_number()),
       .tick_us = kTickUs,
       .replace_after_us = std::chrono::microseconds(options.replace_after).count(),
       .begin_repair = repair_segmented_log({})});
-  host_->router().learn_cluster_token(token_file_->token());
+  host_->router().set_cluster_token(token_file_->token());
   TRY_ASSIGN(report, host_->open());
   report_ = report;
-  TRY(keep_token());
+  TRY(check_token());
   certificate_ = std::make_unique<CertificateKeeper>(
       options, *keys_.server(),
       [this](const std::string& text) { logging_.write(Severity::kWarn, text); });
@@ -323,6 +328,10 @@ Result<void> App::Impl::start_groups() {
   listening_ = needs_others;
   serving->get_future().wait();
   serving_ = true;
+  // Again: the rotation may be in the log after the checkpoint.
+  TRY(check_token());
+  TRY(token_file_->store(token_file_->token()));
+  refresh_users(host_->router());
   front_ends_->handler().open();
   return {};
 }
@@ -492,7 +501,7 @@ void App::Impl::reload(const Result<Settings>& settings) {
 
 Result<std::string> App::Impl::change_log_level(std::string_view level) {
   TRY_ASSIGN(before, logging_.set_level(level));
-  logging_.write(Severity::kInfo, fmt::format("log level {} (was {})", level, before));
+  logging_.audit(fmt::format("log level {} (was {})", level, before));
   return before;
 }
 

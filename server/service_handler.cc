@@ -12,6 +12,7 @@
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/tls/login.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -77,8 +78,10 @@ Deed deed_of(const wire::ShardsRequest& shards) {
 Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
   const auto stream = [&] {
-    const auto need = need_of(request, table);
-    return need ? need->name : std::string();
+    // At most one of them is set.
+    const net::StreamRoute* const route =
+        table.find(StreamId(request.trim().stream() + request.offsets().stream()));
+    return route == nullptr ? std::string() : route->name;
   };
   switch (request.body_case()) {
     case Body::kCreateStream:
@@ -88,9 +91,7 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kDeleteStream:
       return {.action = "delete stream", .name = request.delete_stream().name()};
     case Body::kTrim:
-      // The node that the user has asked has logged it.
-      if (request.has_group()) return {.action = "trim", .changes = false};
-      return {.action = "trim",
+      return {.action = request.has_group() ? "trim section" : "trim",
               .name = fmt::format("{}/{}:{}", stream(), request.trim().shard(),
                                   request.trim().before_offset())};
     case Body::kRemoveNode:
@@ -112,7 +113,7 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kShards:
       return deed_of(request.shards());
     case Body::kSection:
-      return {.action = "move shard", .changes = false};
+      return {.action = "move section", .changes = request.section().has_command()};
     case Body::kAppend:
     case Body::kRead:
     case Body::kOffsets:
@@ -122,7 +123,8 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kReadGroup:
       return {.action = "back up", .name = number(request.read_group().group()), .changes = false};
     case Body::kDescribeStream:
-      return {.action = "describe stream", .name = stream(), .changes = false};
+      return {
+          .action = "describe stream", .name = request.describe_stream().name(), .changes = false};
     case Body::kResolve:
     case Body::kListStreams:
       return {.action = "list streams", .changes = false};
@@ -163,6 +165,10 @@ ServiceHandler::Deed ServiceHandler::deed_of_stream(std::uint64_t id, bool appen
   return {.action = appends ? "append" : "read",
           .name = stream == nullptr ? std::string() : stream->name,
           .changes = false};
+}
+
+bool ServiceHandler::is_revoked(const net::Login& login) const {
+  return server::is_revoked(context_.router, login);
 }
 
 void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply) {
@@ -207,7 +213,8 @@ void ServiceHandler::serve(Call call, Respond respond) {
       if (answer.response.has_failure()) ++latencies_.failed_appends;
     }
     const bool refused = is_refusal(answer.response);
-    if ((refused || deed.changes) && !caller.acts_for_others) {
+    // Every holder of the token can act for others, so such changes are logged here, too.
+    if (refused ? !(caller.acts_for_others && caller.has_token) : deed.changes) {
       if (stream != 0) deed = deed_of_stream(stream, append_from != 0);
       log_.note(caller, {.action = deed.action,
                          .name = deed.name,

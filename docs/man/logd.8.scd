@@ -58,6 +58,10 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 *--cluster-replace-after* _DURATION_ (*LOGD_CLUSTER_REPLACE_AFTER*, _cluster.replace_after_)
 	The replicas of a node that was silent for so long are rebuilt on other nodes. Default: 10m.
 
+*--access-max-staleness* _DURATION_ (*LOGD_ACCESS_MAX_STALENESS*, _access.max_staleness_)
+	A node that has not reached a quorum of group 0 for this long, or since its start, stops serving
+	users, because it may have missed a revocation. _off_ disables the limit. Default: 1m.
+
 *--insecure* (*LOGD_INSECURE*, _insecure_)
 	Serve everybody, also without encryption and without a login. For networks that you trust entirely, and
 	for the time in which you give an existing cluster its users.

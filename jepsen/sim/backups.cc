@@ -238,7 +238,6 @@ Result<std::unique_ptr<SimDisk>> Backups::restore(net::BackupFolder& folder,
                                                   const schema::BackupRecord& backup) {
   server::RestoreOptions options{.cluster = {},
                                  .incarnation = NodeIncarnation(1),
-                                 .token = std::string(64, 'a'),
                                  .segments = nodes_.front()->plan().segments};
   options.cluster.bytes[0] = std::byte{8};
   SimDisk whole({.keeps_calls = false});

@@ -10,6 +10,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/tls/login.h"
+#include "net/wire/moment.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -74,6 +75,13 @@ bool RpcSession::advance() {
   for (PostedReply& each : replies_->collect()) answer(std::move(each));
   // Requests that were left at a bound have been read already: no further byte may come for them.
   return dispatched == kDispatchMax || (at_bound && session_.wants_read());
+}
+
+bool RpcSession::on_tick(Moment now) {
+  const auto is_revoked = [this] {
+    return context_.login && !context_.has_token && shared_.handler.is_revoked(*context_.login);
+  };
+  return revocation_.expired(now, is_revoked) || session_.on_tick(now);
 }
 
 void RpcSession::answer(PostedReply answer) {

@@ -124,6 +124,9 @@ using Reply = std::move_only_function<void(wire::Response, std::vector<Payload>)
 class RequestHandler {
  public:
   virtual ~RequestHandler() = default;
+  // True if the key of `login` is no longer valid, so that its connections are closed. Called on a
+  // connection's lane every few seconds. Must not block.
+  [[nodiscard]] virtual bool is_revoked(const Login& /*login*/) const { return false; }
   // Decides whether the client of a new connection is let in. A failure in the response ends the
   // connection; otherwise the response is ignored. Called on the connection's lane, once, before
   // any request. Must not block or throw.
@@ -167,7 +170,7 @@ class RpcSession final : public Session {
     return session_.output(pieces);
   }
   void sent(std::size_t bytes) override { session_.sent(bytes); }
-  [[nodiscard]] bool on_tick(Moment now) override { return session_.on_tick(now); }
+  [[nodiscard]] bool on_tick(Moment now) override;
   void drain() override { session_.drain(); }
   [[nodiscard]] bool finished() const override { return session_.finished(); }
   [[nodiscard]] bool is_trusted() const override {
@@ -186,6 +189,7 @@ class RpcSession final : public Session {
 
   Shared& shared_;
   RequestContext context_;
+  RevocationTimer revocation_;
   const bool on_trial_;
   // Counted in Shared.
   // Null unless this session is counted.

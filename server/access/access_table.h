@@ -71,12 +71,21 @@ struct User {
 // By name.
 using AccessTable = std::map<std::string, User, std::less<>>;
 
-// How a node treats callers without a login.
+// How a node treats callers without a login, and how long it trusts its users.
 struct AccessPolicy {
   // Other machines can connect to it.
   bool reachable = false;
   // It serves everybody (--insecure).
   bool insecure = false;
+  // How long the users stay trusted after group 0 has confirmed them, in µs. Empty: no limit.
+  std::optional<std::int64_t> staleness_max_us{};
+};
+
+// What group 0 has recorded about a cluster token.
+enum class TokenState : std::uint8_t {
+  kNew,  // nothing yet
+  kCurrent,
+  kRetired,  // a rotation has replaced it
 };
 
 // Returns the user whose key the login has; null if there is none. Without a name, as in HTTP's

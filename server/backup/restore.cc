@@ -274,7 +274,7 @@ class Restore {
     if (!catalogue_.cluster()) return fail(Errc::kCorrupt, "the catalogue of the backup is empty");
     catalogue_.begin_anew(
         options_.cluster.bytes,
-        {.replica = self_, .address = {}, .command_version = net::kCommandVersion}, options_.token);
+        {.replica = self_, .address = {}, .command_version = net::kCommandVersion});
     outcome_.streams = catalogue_.table()->streams().size();
     return {};
   }

@@ -314,7 +314,6 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreParts& part
   const auto outcome = restore_backup(*root, folder, backup,
                                       {.cluster = cluster,
                                        .incarnation = NodeIncarnation(parts.make_number()),
-                                       .token = token,
                                        .keep_token = [&] { return token_file.store(token); },
                                        .progress = progress,
                                        .segments = {},

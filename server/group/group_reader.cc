@@ -68,8 +68,6 @@ std::optional<std::string> backup_value(std::string_view key, std::string_view v
   if (key == "c") {
     schema::ClusterRecord record;
     if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return std::nullopt;
-    // Whoever has the token may do everything, and a backup is kept by others.
-    record.clear_token();
     record.clear_nodes();
     return record.SerializeAsString();
   }

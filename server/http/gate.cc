@@ -67,6 +67,12 @@ Result<void> check_proxy(const Request& request) {
               "NAME --admin");
 }
 
+bool asks_for_status(const Request& request) {
+  using Path = std::vector<std::string>;
+  return request.path == Path{"metrics"} || request.path == Path{"readyz"} ||
+         request.path == Path{"v1", "cluster"};
+}
+
 bool has_body(const Request& request) {
   const std::string_view length = request.header("content-length");
   return (!length.empty() && length != "0") || !request.header("transfer-encoding").empty();
@@ -149,7 +155,7 @@ Result<void> Gate::check_head(Exchange& exchange, Right right) const {
   const bool is_public = right == Right::kNothing && !has_body(request);
   if (!is_public) {
     if (!login) return std::unexpected(login.error());
-    const Need need{.right = Right::kLogin};
+    const Need need{.right = Right::kLogin, .status_only = asks_for_status(request)};
     // First, because a node that has just started learns here that there are users.
     TRY(check(exchange.caller(), need, Rules::kKnown));
   }

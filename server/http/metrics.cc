@@ -12,6 +12,7 @@
 #include <map>
 #include <sstream>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -235,17 +236,22 @@ struct StreamLag {
 };
 
 // Leaves out streams with a shard that cannot be asked: a part of the lag would look like progress.
-void collect_lags(const ConsumerGroup& group, std::vector<StreamLag>& lags) {
+// Streams that the caller may not see are added up under an empty name.
+void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
+                  std::vector<StreamLag>& lags) {
+  const auto name_of = [&is_visible](const ConsumerGroup::Shard& shard) {
+    return is_visible(shard.stream) ? shard.stream : std::string();
+  };
   std::map<std::string, StreamLag> by_stream;
   for (const ConsumerGroup::Shard& shard : group.shards) {
-    StreamLag& lag = by_stream[shard.stream];
+    StreamLag& lag = by_stream[name_of(shard)];
     lag.committed = lag.committed || shard.committed.has_value();
     lag.partial = lag.partial || (!shard.committed && shard.next > shard.start);
     lag.records += shard.lag_records;
     lag.time_us = std::max(lag.time_us, shard.lag_us);
   }
   for (const ConsumerGroup::Shard& shard : group.shards) {
-    if (shard.unavailable) by_stream.erase(shard.stream);
+    if (shard.unavailable) by_stream.erase(name_of(shard));
   }
   for (auto& [stream, lag] : by_stream) {
     lag.labels = {label_of(group), {.name = "stream", .value = stream}};
@@ -261,6 +267,10 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
                          return group.group() == kMetaGroup.value() && group.role() == "leader";
                        });
   const ConsumerLags::Groups groups = reports ? backend.consumers.groups() : nullptr;
+  const StreamFilter is_visible = [&](std::string_view stream) {
+    const Need need{.right = Right::kAnyRight, .name = std::string(stream)};
+    return backend.gate.check(caller, need, Rules::kKnown).has_value();
+  };
   bool known = groups != nullptr;
   std::vector<StreamLag> lags;
   out.begin(MetricType::Gauge, "consumer_members", "Members of the consumer group");
@@ -269,7 +279,7 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
     const Need need{.right = Right::kGroup, .name = group.name};
     if (!backend.gate.check(caller, need, Rules::kKnown)) continue;
     out.add(static_cast<double>(group.members.size()), {label_of(group)});
-    collect_lags(group, lags);
+    collect_lags(group, is_visible, lags);
     known = known && std::ranges::none_of(group.shards, [](const ConsumerGroup::Shard& shard) {
               return shard.unavailable.has_value();
             });

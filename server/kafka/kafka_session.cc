@@ -28,6 +28,7 @@
 #include "server/kafka/protocol/codec.h"
 #include "server/service/dispatch.h"
 #include "server/service/rates.h"
+#include "server/service/rights.h"
 #include "storage/format/byte_order.h"
 
 namespace lignum::server::kafka {
@@ -276,6 +277,12 @@ void KafkaSession::release_idle() {
 }
 
 bool KafkaSession::on_tick(net::Moment now) {
+  const auto& login = link_->caller.login;
+  if (revocation_.expired(now,
+                          [&] { return login && is_revoked(link_->broker.node.router, *login); })) {
+    break_off("its key was revoked");
+    return true;
+  }
   if (throttled_) link_->inbox.put([] {});
   const net::ServerSession::Options& options = link_->shared->options;
   const net::Moment patience = is_memory_short() ? kShortStall : options.stall_deadline;

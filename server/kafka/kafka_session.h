@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "net/tls/login.h"
 #include "net/wire/buffers.h"
 #include "net/wire/moment.h"
 #include "net/wire/rpc_session.h"
@@ -114,6 +115,7 @@ class KafkaSession final : public net::Session {
   // Counted among the connections without a login.
   bool stranger_ = true;
   std::uint64_t received_ = 0;
+  net::RevocationTimer revocation_;
   net::Progress reading_;
   net::Progress writing_;
 };

@@ -203,9 +203,9 @@ Payload encode_add_groups(std::span<const GroupReplicas> groups) {
   return payload_of(out);
 }
 
-Payload encode_set_token(std::string_view token) {
+Payload encode_set_token(std::string_view cluster_key) {
   schema::MetaCommand out;
-  out.mutable_set_token()->set_token(token.data(), token.size());
+  out.mutable_set_token()->set_cluster_key(std::string(cluster_key));
   return payload_of(out);
 }
 
@@ -257,7 +257,7 @@ std::string MetaState::cluster_record() const {
   record.set_next_producer(next_producer_.value());
   record.set_recovery(recovery_);
   record.set_next_node(map_.next_node().value());
-  record.set_token(token_);
+  for (const std::string& key : cluster_keys_) record.add_cluster_keys(key);
   for (const net::NodeRoute& node : map_.nodes()) {
     schema::NodeRecord& out = *record.add_nodes();
     out.set_node(node.replica.node.value());
@@ -325,7 +325,6 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
   const bool initialised = !record.cluster_id().empty();
   // It sorts first: once, and before any stream.
   if (cluster_ || !streams_.empty() || record.next_stream() == 0 || record.next_producer() < 1 ||
-      (!record.token().empty() && !is_cluster_token(record.token())) ||
       (initialised && (record.cluster_id().size() != id.size() || record.groups().empty()))) {
     return fail(Errc::kCorrupt, "the cluster's record is out of bounds");
   }
@@ -340,7 +339,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
   next_stream_ = StreamId(record.next_stream());
   next_producer_ = ProducerId(record.next_producer());
   recovery_ = record.recovery();
-  token_ = record.token();
+  cluster_keys_.assign(record.cluster_keys().begin(), record.cluster_keys().end());
   std::vector<net::NodeRoute> nodes;
   for (const schema::NodeRecord& node : record.nodes()) {
     nodes.push_back({.replica = {.node = NodeId(node.node()),

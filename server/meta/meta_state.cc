@@ -23,6 +23,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
+#include "server/access/access_table.h"
 #include "server/meta/cluster_map.h"
 #include "server/meta/placement.h"
 #include "server/meta/stream_config.h"
@@ -34,6 +35,8 @@ namespace lignum::server {
 namespace {
 
 constexpr std::uint32_t kProducersAtOnceMax = 1'000'000;
+// Beyond this number of rotations, the oldest token is forgotten.
+constexpr std::size_t kClusterKeysMax = 1000;
 
 // After a recovery from a lost quorum entries of this group may be gone, whose ids are in use in
 // others: a producer that got one of them again would be told that its first batch is a duplicate.
@@ -292,14 +295,20 @@ MetaOutcome MetaState::add_groups(const schema::AddGroups& command) {
   return map_changed({});
 }
 
+TokenState MetaState::token_state(std::string_view cluster_key) const {
+  if (std::ranges::find(cluster_keys_, cluster_key) == cluster_keys_.end()) return TokenState::kNew;
+  return cluster_key == cluster_keys_.back() ? TokenState::kCurrent : TokenState::kRetired;
+}
+
 MetaOutcome MetaState::set_token(const schema::SetToken& command) {
-  if (!is_cluster_token(command.token())) {
-    return Error(Errc::kInvalidArgument, "a cluster's token has 64 hexadecimal digits");
+  const TokenState state = token_state(command.cluster_key());
+  if (command.cluster_key().empty() || state == TokenState::kRetired) {
+    return Error(Errc::kInvalidArgument, "the cluster key is empty, or its token was rotated");
   }
-  if (token_.empty()) {
-    token_ = command.token();
-    cluster_changed_ = true;
-  }
+  if (state == TokenState::kCurrent) return TokenSet{};
+  if (cluster_keys_.size() >= kClusterKeysMax) cluster_keys_.erase(cluster_keys_.begin());
+  cluster_keys_.push_back(command.cluster_key());
+  cluster_changed_ = true;
   return TokenSet{};
 }
 
@@ -357,10 +366,8 @@ void MetaState::set_sections(ShardKey shard, std::vector<net::Section> sections)
 
 void MetaState::reset() { *this = MetaState(); }
 
-void MetaState::begin_anew(const ClusterId& cluster, const net::NodeRoute& node,
-                           std::string_view token) {
+void MetaState::begin_anew(const ClusterId& cluster, const net::NodeRoute& node) {
   cluster_ = cluster;
-  token_ = token;
   map_ = ClusterMap();
   map_.begin({node}, data_groups_);
   // The new groups have had none.

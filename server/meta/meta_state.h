@@ -32,6 +32,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/access/access_table.h"
 #include "server/base/state_machine.h"
 #include "server/meta/cluster_map.h"
 #include "server/meta/move_book.h"
@@ -100,7 +101,7 @@ struct ChangeStreamCommand {
 // Their numbers follow those of the groups that are there.
 [[nodiscard]] Payload encode_add_groups(std::span<const GroupReplicas> groups);
 inline constexpr std::size_t kPlacesAtOnceMax = 1000;
-[[nodiscard]] Payload encode_set_token(std::string_view token);
+[[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
 
 [[nodiscard]] Payload payload_of(const schema::MetaCommand& command);
 
@@ -147,7 +148,7 @@ class MetaState final : public StateMachine {
   void reset() override;
   // Turns the restored catalogue of a backup into that of a new cluster, of which `node` is the
   // only one. No id that the old cluster has given out since the backup is given out again.
-  void begin_anew(const ClusterId& cluster, const net::NodeRoute& node, std::string_view token);
+  void begin_anew(const ClusterId& cluster, const net::NodeRoute& node);
   // Also for a restore: the shard, which must exist, has these sections. They are consecutive.
   void set_sections(ShardKey shard, std::vector<net::Section> sections);
 
@@ -158,8 +159,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const std::optional<ClusterId>& cluster() const { return cluster_; }
   [[nodiscard]] const std::vector<GroupId>& data_groups() const { return data_groups_; }
   [[nodiscard]] const ClusterMap& map() const { return map_; }
-  // 64 hexadecimal digits; empty until it is set.
-  [[nodiscard]] const std::string& token() const { return token_; }
+  // The state of the token from which this public key is derived.
+  [[nodiscard]] TokenState token_state(std::string_view cluster_key) const;
   [[nodiscard]] const UserBook& users() const { return users_; }
   [[nodiscard]] const MoveBook& moves() const { return moves_; }
   // All stream ids assigned so far are below this.
@@ -193,7 +194,8 @@ class MetaState final : public StateMachine {
 
   std::optional<ClusterId> cluster_;
   std::uint32_t ring_version_ = net::kRingVersion;
-  std::string token_;
+  // Oldest first. The last one is that of the current token.
+  std::vector<std::string> cluster_keys_;
   ClusterMap map_;
   std::vector<GroupId> data_groups_;
   Epoch epoch_;

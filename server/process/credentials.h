@@ -57,9 +57,7 @@ class TokenFile {
 
 // The keys of this node for encrypted connections. They follow from the cluster's token.
 //
-// A node has a token from its start on, unless its data directory is older than tokens: then it
-// learns one when group 0 has it. Until then there are no keys, and encrypted connections are
-// refused. Owned by App; may be used from any thread.
+// App calls learn() before the node accepts connections. Owned by App; may be used from any thread.
 class NodeKeys {
  public:
   NodeKeys() : server_(std::make_shared<net::TlsServer>()) {}

@@ -65,7 +65,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kSetLogLevel:
       return serve_set_log_level(context.facts, call, std::move(respond));
     case Body::kJoin:
-      return serve_join(router, context.access, call, std::move(respond));
+      return serve_join(context, call, std::move(respond));
     case Body::kRemoveNode:
       return serve_remove_node(router, call, std::move(respond));
     case Body::kDrainNode:
@@ -111,8 +111,8 @@ bool tells_content(const wire::Request& request) {
          request.has_read_group() || request.has_watch();
 }
 
-// If the users change while a request is served, its caller is checked again before the reply
-// leaves. So a waiting read ends when its right is taken away.
+// If the users change or become stale while a request is served, its caller is checked again before
+// the reply leaves. So a waiting read ends when its right is taken away.
 Respond checked_again(const ServiceContext& context, const Call& call, Respond respond) {
   auto asked =
       std::make_shared<const Call>(Call{.request = call.request,
@@ -122,7 +122,9 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
   return [&context, asked = std::move(asked), users = context.router.users(),
           respond = std::move(respond)](Answer answer) mutable {
     const Router& router = context.router;
-    if (answer.response.has_failure() || router.users() == users) return respond(std::move(answer));
+    const bool unchanged = router.users() == users && !router.rejects_token() &&
+                           (users->empty() || trusts_users(router, context.access));
+    if (answer.response.has_failure() || unchanged) return respond(std::move(answer));
     Check check = [&context, asked] {
       return check_request(context.router, context.access, asked->caller, asked->request);
     };
@@ -160,7 +162,6 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
   const std::int64_t asked = std::int64_t{call.request.deadline_ms()} * 1000;
   call.deadline_monotonic_us = context.router.now().monotonic_us +
                                (asked == 0 ? kDefaultDeadlineUs : std::min(asked, kDeadlineMaxUs));
-  if (shows_token(context.router, context.access, call.request)) call.caller.has_token = true;
   call.account = {.name = account_name(context.router, call.caller),
                   .direction = call.request.has_append() ? net::Account::Direction::kWrite
                                                          : net::Account::Direction::kRead};

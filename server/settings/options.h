@@ -45,6 +45,8 @@ struct Options {
   std::string zone;
   // The replicas of a node that was silent for so long are rebuilt on others.
   std::chrono::milliseconds replace_after = std::chrono::minutes(10);
+  // A node stops serving users if group 0 has not confirmed them for this long. Empty: never.
+  std::optional<std::chrono::milliseconds> access_max_staleness = std::chrono::minutes(1);
   // Serve everybody, also without encryption and without a login.
   bool insecure = false;
   // PEM files with the certificate for programs that are not ours, such as browsers, and with its

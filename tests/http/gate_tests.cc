@@ -37,7 +37,7 @@ constexpr std::string_view kOldKey = "basic YWRhOm90aGVy";
 
 class GateTest : public ::testing::Test {
  protected:
-  GateTest() { router.note_users_known(); }
+  GateTest() { router.note_users_known(0); }
   void add_ada() {
     User ada{
         .name = "ada",

@@ -868,7 +868,6 @@ TEST_F(BackupTest, HasTheseKindsOfPairs) {
       if (pair.key() != "c") continue;
       schema::ClusterRecord record;
       ASSERT_TRUE(record.ParseFromString(pair.value()));
-      EXPECT_EQ(record.token(), "");
       EXPECT_EQ(record.nodes_size(), 0);
     }
   }

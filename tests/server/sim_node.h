@@ -71,7 +71,7 @@ struct Cell {
   std::uint64_t reserve_bytes = 0;
   AccessPolicy access;
   // See GroupHostParts.
-  std::string new_token;
+  std::string cluster_key;
   std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
   std::int64_t replace_after_us = 600'000'000;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
@@ -114,7 +114,7 @@ class SimNode {
         .make_ports = [this](GroupId) -> std::unique_ptr<Ports> { return world.make_ports(); },
         .boot_ports = *boot_ports_,
         .defaults = {.shards = 2},
-        .new_token = cell.new_token,
+        .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .raft = {.seed = seed},
         .clock_proof_us = cell.clock_proof_us,
