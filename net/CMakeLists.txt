@@ -47,6 +47,7 @@ lignum_library(lignum_wire
     wire/message.cc
     wire/rpc_session.cc
     wire/server_session.cc
+    wire/session_account.cc
     wire/succession.cc
   PUBLIC lignum_vocabulary lignum_wire_schema lignum_tls
   PRIVATE lignum_formats fmt::fmt)

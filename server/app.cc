@@ -292,6 +292,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                        .is_alive = [this](NodeId node) { return links_->is_alive(node); },
                        .defaults = stream_defaults(settings_.options),
                        .cluster_id = host_->identity().cluster.text()});
+  options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
   server_ = std::make_unique<net::RpcServer>(options, lanes_->contexts(), front_ends_->handler());
   TRY(server_->bind());

@@ -14,6 +14,7 @@
 #include "net/routing/routing_table.h"
 #include "net/tls/login.h"
 #include "net/wire/rpc_session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -186,13 +187,18 @@ void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply)
                   });
 }
 
+net::Identity ServiceHandler::identify(const net::RequestContext& context) const {
+  return server::identify(context_.router, context_.access, caller_of(context, {}));
+}
+
 void ServiceHandler::handle(const net::RequestContext& context, wire::Request request,
                             Payload payload, net::Reply reply) {
   Caller caller = caller_of(context, request.acts_for());
   serve({.request = std::move(request),
          .payload = std::move(payload),
          .caller = std::move(caller),
-         .closed = context.closed},
+         .closed = context.closed,
+         .memory = context.memory},
         [reply = std::move(reply)](Answer answer) mutable {
           reply(std::move(answer.response), std::move(answer.payload));
         });

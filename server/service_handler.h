@@ -8,6 +8,7 @@
 #include "net/proto/client.pb.h"
 #include "net/tls/login.h"
 #include "net/wire/rpc_session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/payload.h"
 #include "server/process/access_log.h"
 #include "server/process/latencies.h"
@@ -28,6 +29,7 @@ class ServiceHandler final : public net::RequestHandler {
   void open() { open_ = true; }
   [[nodiscard]] bool is_revoked(const net::Login& login) const override;
   void greet(const net::RequestContext& context, net::Reply reply) override;
+  [[nodiscard]] net::Identity identify(const net::RequestContext& context) const override;
   void handle(const net::RequestContext& context, wire::Request request, Payload payload,
               net::Reply reply) override;
   // handle(), for a request that another front end has made.

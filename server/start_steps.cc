@@ -319,7 +319,7 @@ bool raise_format(NodeStorage& storage, const net::RoutingTable* table) {
 SegmentStoreOptions segment_options(const Options& options, const Resources& resources,
                                     NodeStorage& storage) {
   SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
-                               .finder_memory_bytes = resources.memory().total / 8};
+                               .finder_memory_bytes = resources.memory().finder};
   if (options.finders) segments.describe = describe_batch;
   // An older build would take packed segments for damage.
   const auto raise = [&storage] { return storage.raise_format(storage::kDataFormatVersionPacked); };
@@ -375,7 +375,7 @@ net::RpcServerOptions rpc_options(const Options& options, const Resources& resou
   net::RpcServerOptions rpc{.host = address.host, .port = address.port};
   rpc.connections_max = resources.connections();
   rpc.connections_per_address_max = std::max<std::size_t>(rpc.connections_max / 2, 1);
-  rpc.session.memory_max = resources.memory().messages;
+  rpc.session.budgets = resources.budgets();
   rpc.report = [&resources, &logging](const std::string& text) {
     logging.write(Severity::kWarn,
                   fmt::format("{} ({} files may be open)", text, resources.files()));

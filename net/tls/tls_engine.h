@@ -91,6 +91,8 @@ class TlsEngine {
   [[nodiscard]] const std::optional<Error>& trouble() const { return trouble_; }
 
   [[nodiscard]] bool holds_buffer() const { return input_ != nullptr || output_.capacity() > 0; }
+  // An estimate of the memory in use, including OpenSSL's.
+  [[nodiscard]] std::size_t buffer_bytes() const;
   // Frees empty buffers.
   void release_idle();
 
@@ -113,6 +115,8 @@ class TlsEngine {
   std::unique_ptr<std::byte[]> input_;
   std::size_t received_ = 0;
   std::size_t received_end_ = 0;
+  // The part of input_ that was ever written.
+  std::size_t input_used_ = 0;
   std::vector<std::byte> output_;
   std::size_t output_begin_ = 0;
   bool shaken_ = false;

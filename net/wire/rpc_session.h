@@ -15,9 +15,11 @@
 
 #include "net/proto/client.pb.h"
 #include "net/tls/login.h"
+#include "net/wire/budget.h"
 #include "net/wire/moment.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 
@@ -76,13 +78,19 @@ struct PostedReply {
   std::uint64_t id = 0;
   wire::Response response;
   std::vector<Payload> payload;
+  // The request's grant.
+  std::shared_ptr<Grant> memory{};
+  // Not a reply: the memory that the session waits for has arrived.
+  bool wakes_only = false;
 };
 using ReplyBox = Inbox<PostedReply>;
 
 // The function object in a Reply. If it is destroyed without a call, it replies kInternal.
 class PendingReply {
  public:
-  PendingReply(std::shared_ptr<ReplyBox> box, std::uint64_t id) : box_(std::move(box)), id_(id) {}
+  PendingReply(std::shared_ptr<ReplyBox> box, std::uint64_t id,
+               std::shared_ptr<Grant> memory = nullptr)
+      : box_(std::move(box)), id_(id), memory_(std::move(memory)) {}
   PendingReply(PendingReply&&) noexcept = default;
   PendingReply& operator=(PendingReply&&) = delete;
   PendingReply(const PendingReply&) = delete;
@@ -95,6 +103,8 @@ class PendingReply {
  private:
   std::shared_ptr<ReplyBox> box_;
   std::uint64_t id_;
+  // Held until the request has ended, even if its connection closes.
+  std::shared_ptr<Grant> memory_;
 };
 
 // The origin of a request. Cheap to copy; may outlive the connection.
@@ -115,6 +125,8 @@ struct RequestContext {
   std::size_t lane = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
+  // The request's grant, which may be grown for the reply until that is sent. Null for a hello.
+  std::shared_ptr<Grant> memory{};
 };
 
 // Sends the reply to one request. Called at most once, from any thread. If it is destroyed without
@@ -133,6 +145,10 @@ class RequestHandler {
   virtual void greet(const RequestContext& /*context*/, Reply reply) {
     reply(wire::Response(), {});
   }
+  // Says who the client is. Called on the connection's lane after the hello and at each tick.
+  [[nodiscard]] virtual Identity identify(const RequestContext& context) const {
+    return {.kind = context.has_token ? Identity::Kind::kToken : Identity::Kind::kAnonymous};
+  }
   // Called on the connection's lane. Must not block or throw.
   virtual void handle(const RequestContext& context, wire::Request request, Payload payload,
                       Reply reply) = 0;
@@ -145,10 +161,9 @@ class RpcSession final : public Session {
   // Shared by all sessions of a server, and outlives them.
   struct Shared {
     Shared(const ServerSession::Options& session, RequestHandler& requests)
-        : options(session), memory(session.memory_max), handler(requests) {}
+        : options(session), handler(requests) {}
 
     const ServerSession::Options options;
-    MemoryBudget memory;
     RequestHandler& handler;
     std::atomic<std::uint64_t> requests{0};
     // Open sessions of clients that have shown neither a login nor the cluster's token.
@@ -174,7 +189,11 @@ class RpcSession final : public Session {
   void drain() override { session_.drain(); }
   [[nodiscard]] bool finished() const override { return session_.finished(); }
   [[nodiscard]] bool is_trusted() const override {
-    return context_.has_token || (context_.login != nullptr && session_.handshaken());
+    return context_.has_token || session_.identity().kind == Identity::Kind::kUser;
+  }
+  [[nodiscard]] std::size_t buffer_bytes() const override { return session_.buffer_bytes(); }
+  [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
+    return !session_.handshaken() || session_.charge_buffers(bytes);
   }
   [[nodiscard]] bool broken() const override { return session_.broken().has_value(); }
   void close() override { replies_->close(); }
@@ -194,8 +213,8 @@ class RpcSession final : public Session {
   // Counted in Shared.
   // Null unless this session is counted.
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;
-  ServerSession session_;
   std::shared_ptr<ReplyBox> replies_;
+  ServerSession session_;
 };
 
 }  // namespace lignum::net

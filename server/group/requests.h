@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
@@ -93,6 +94,8 @@ struct AppendRequest {
   bool keeps_order = false;
   // Once this is true, the append is dropped if it is still queued. May be null.
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
+  // Names the account. Accounts take turns in the queue; the appends of each keep their order.
+  std::string account{};
 };
 
 struct AppendOutcome {
@@ -125,6 +128,9 @@ struct ReadRequest {
   bool bounds_only = false;
   // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
   std::shared_ptr<const std::atomic<bool>> called_off = {};
+  // Grown for the batches of the reply, on the group's lane. If memory is short, the reply has
+  // fewer batches, or is kOverloaded. May be null.
+  std::shared_ptr<net::Grant> memory = {};
 };
 
 struct ReadOutcome {

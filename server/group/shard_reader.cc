@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
@@ -73,6 +74,19 @@ std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor)
                                                  "their group",
                                                  from.value(), successor.first.value() - 1)),
       .readable_from = successor.first});
+}
+
+// The memory to reserve for a read from disk. The sizes of the batches are not known before.
+std::size_t expected_read_bytes(const storage::ShardReadOptions& options) {
+  constexpr std::size_t kRecordBytes = std::size_t{4} << 10;
+  const std::uint64_t records = options.below.value() - options.from.value();
+  return std::min(std::min(records, options.bytes_max) * kRecordBytes, options.bytes_max);
+}
+
+Error no_memory_for_read() {
+  return {Errc::kOverloaded,
+          "your share of this node's memory pool has no room for the reply; retry later, or raise "
+          "limits.memory"};
 }
 
 }  // namespace
@@ -215,7 +229,7 @@ void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply) {
 
 void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                         Reply<ReadOutcome> reply) {
-  const storage::ShardReadOptions options{
+  storage::ShardReadOptions options{
       .from = request.from,
       .below = bounds.next,
       .bytes_max = buggify(Buggify::kServerShortRead)
@@ -223,6 +237,7 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                        : std::clamp<std::size_t>(request.bytes_max, 1, kReadBytesMax),
       .level_mask = request.level_mask};
   std::move_only_function<Fetched()> work;
+  std::size_t reserved = 0;
   if (request.judge) {
     // Never on the lane: a judge has to decompress the records.
     work = [search = replica_.log().search_shard(request.shard, options, request.judge)]() mutable {
@@ -233,6 +248,15 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
     std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
     if (plan->in_memory()) {
       return finish(request, bounds, run(*plan, request, bounds.next), std::move(reply));
+    }
+    if (request.memory) {
+      const std::size_t expected = expected_read_bytes(options);
+      reserved = request.memory->grow_up_to(expected);
+      if (reserved == 0) return reply(refuse(no_memory_for_read()));
+      if (reserved < expected) {
+        options.bytes_max = reserved;
+        plan = replica_.log().read_shard(request.shard, options);
+      }
     }
     work = [plan = std::move(plan), request, below = bounds.next] {
       return run(*plan, request, below);
@@ -245,8 +269,9 @@ void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
         *fetched = work();
         return {};
       },
-      [this, alive = lifetime_.flag(), request, bounds, fetched,
+      [this, alive = lifetime_.flag(), request, bounds, fetched, reserved,
        reply = std::move(reply)](const Result<void>& outcome) mutable {
+        fetched->reserved = reserved;
         if (!outcome) {
           reply(refuse(outcome.error()));
         } else if (!*alive) {
@@ -288,6 +313,24 @@ void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetc
   if (entries.empty()) fetched.entries = std::unexpected(fetched.trouble->error);
 }
 
+Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
+  std::vector<Entry>& entries = *fetched.entries;
+  if (!request.memory) return {};
+  std::size_t needed = 0;
+  for (const Entry& entry : entries) needed += entry.payload.size();
+  std::size_t paid = fetched.reserved;
+  if (needed > paid) paid += request.memory->grow_up_to(needed - paid);
+  const bool fits = needed <= paid;
+  // A search is never cut, because its judge may have counted all batches.
+  while (needed > paid || (!fits && request.judge && !entries.empty())) {
+    needed -= entries.back().payload.size();
+    entries.pop_back();
+  }
+  request.memory->shrink(paid - needed);
+  if (!fits && entries.empty()) return std::unexpected(no_memory_for_read());
+  return {};
+}
+
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
   if (fetched.has_hole && replica_.mended()) {
@@ -310,6 +353,7 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
     reply(refuse(Errc::kUnavailable, "the shard was dropped"));
     return;
   }
+  if (auto charged = charge(request, fetched); !charged) return reply(refuse(charged.error()));
   // A plan returns at least one entry where one matches: none means that the mask left out all, as
   // far as the watermark was when it was made.
   ReadOutcome outcome{.batches = std::move(*fetched.entries),

@@ -107,6 +107,8 @@ class ShardReader {
     bool has_hole = false;
     // Only of a search: the last batch that it has dealt with.
     std::optional<storage::SearchResult::Last> last;
+    // What the request's grant was grown by before the read.
+    std::size_t reserved = 0;
   };
   // Runs the plan, and looks for missing entries. May be called on any thread.
   [[nodiscard]] static Fetched run(storage::ReadPlan& plan, const ReadRequest& request,
@@ -114,6 +116,9 @@ class ShardReader {
   // `planned` are the bounds with which the read was planned.
   void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
               Reply<ReadOutcome> reply);
+  // Makes the request's grant cover the fetched batches, of which `fetched.reserved` bytes are
+  // paid. Drops the last batches of a plain read if necessary. kOverloaded if none is left.
+  [[nodiscard]] static Result<void> charge(const ReadRequest& request, Fetched& fetched);
   // If an entry is missing in the result, removes the entries after the gap.
   static void check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched);
   // In ascending order, so that the order of replies does not depend on hashing.

@@ -89,6 +89,8 @@ void serve_append(const Router& router, Call call, Respond respond) {
   if (call.from_kafka && summary && summary->event_time_min <= kNoTimestamp) {
     auto timed = with_times(call.payload.bytes(), router.now().wall_us / 1000);
     if (!timed) return respond(failure(timed.error()));
+    if (call.memory && timed->size() > call.payload.size())
+      call.memory->overdraw(timed->size() - call.payload.size());
     call.payload = *std::move(timed);
     summary = validate_batch(call.payload.bytes());
   }
@@ -109,7 +111,8 @@ void serve_append(const Router& router, Call call, Respond respond) {
                         .kept_from = (*stream)->oldest(shard.shard).first,
                         .keeps_order = call.from_kafka,
                         // A Kafka client with acks=0 may close as soon as it has sent its batches.
-                        .abandoned = call.from_kafka ? nullptr : call.closed};
+                        .abandoned = call.from_kafka ? nullptr : call.closed,
+                        .account = std::move(call.account.name)};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below: exactly one of the two ways uses it.
   auto back = std::make_shared<Respond>(std::move(respond));

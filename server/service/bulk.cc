@@ -185,10 +185,11 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (shard.has_after_us()) read.set_after_us(shard.after_us());
     if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
     if (read.has_count_more()) read.mutable_count_more()->set_below_offset(shard.below_offset());
-    read_now(group, read, query_, [self = shared_from_this(), &group, slot](Answer answer) {
-      self->wave_[slot] = std::move(answer);
-      if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
-    });
+    read_now(group, read, query_, call_.memory,
+             [self = shared_from_this(), &group, slot](Answer answer) {
+               self->wave_[slot] = std::move(answer);
+               if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
+             });
   }
 
   // Adds the answers of a wave to the reply. False if it has failed the request instead: the group

@@ -51,6 +51,8 @@ struct Call {
   std::optional<net::Section> section{};
   // Who is charged for the request in ServiceContext::budgets. Set by dispatch().
   net::Account account{};
+  // The grant that a read grows for its reply, before it responds. Null: not charged.
+  std::shared_ptr<net::Grant> memory{};
 };
 
 // Time limit of requests without a deadline.

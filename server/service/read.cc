@@ -15,6 +15,7 @@
 #include "net/proto/counts.pb.h"
 #include "net/query/query.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -169,13 +170,18 @@ std::optional<query::Query> query_of(const wire::ReadRequest& wanted) {
 }
 
 void read_now(DataGroup& group, const wire::ReadRequest& wanted,
-              const std::optional<query::Query>& query, Respond respond) {
-  run_read(group, prepare_read(wanted, query), std::move(respond));
+              const std::optional<query::Query>& query, const std::shared_ptr<net::Grant>& memory,
+              Respond respond) {
+  PreparedRead read = prepare_read(wanted, query);
+  read.request.memory = memory;
+  run_read(group, read, std::move(respond));
 }
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                std::int64_t deadline_monotonic_us, Respond respond) {
+                std::int64_t deadline_monotonic_us, const std::shared_ptr<net::Grant>& memory,
+                Respond respond) {
   PreparedRead read = prepare_read(wanted, query_of(wanted));
+  read.request.memory = memory;
   const std::int64_t waits_until =
       router.now().monotonic_us + std::int64_t{wanted.wait_ms()} * 1000;
   read.request.deadline_monotonic_us = std::min(waits_until, deadline_monotonic_us);

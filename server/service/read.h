@@ -2,10 +2,12 @@
 
 // The parts of the read services that bulk requests (bulk.cc) share.
 
+#include <memory>
 #include <optional>
 
 #include "net/proto/client.pb.h"
 #include "net/query/query.h"
+#include "net/wire/budget.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
 #include "server/group/requests.h"
@@ -20,7 +22,8 @@ namespace lignum::server {
 // Reads the section that `wanted` names from the applied state, without waiting for records.
 // `query` is query_of(wanted). Call on the group's lane; `respond` runs there, too.
 void read_now(DataGroup& group, const wire::ReadRequest& wanted,
-              const std::optional<query::Query>& query, Respond respond);
+              const std::optional<query::Query>& query, const std::shared_ptr<net::Grant>& memory,
+              Respond respond);
 
 // `now` is the node's wall clock.
 void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsReply& reply);

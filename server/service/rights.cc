@@ -12,6 +12,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/tls/login.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
@@ -103,6 +104,27 @@ void refresh_users(const Router& router) {
 
 bool is_revoked(const Router& router, const net::Login& login) {
   return router.knows_users() && find_user(*router.users(), login) == nullptr;
+}
+
+bool requires_login(const Router& router, const AccessPolicy& policy) {
+  return !policy.insecure && (policy.reachable || !router.users()->empty());
+}
+
+net::Identity identify(const Router& router, const AccessPolicy& policy, const Caller& caller) {
+  using Kind = net::Identity::Kind;
+  if (caller.has_token) {
+    return {.kind = caller.acts_for_others ? Kind::kInternal : Kind::kToken, .name = Caller::kNode};
+  }
+  const auto users = router.users();
+  if (const User* const user = caller.login ? find_user(*users, *caller.login) : nullptr) {
+    return {.kind = Kind::kUser, .name = user->name};
+  }
+  if (requires_login(router, policy)) return {.kind = Kind::kUnauthenticated};
+  // Without users the nodes' own clients prove nothing, and every client may do everything.
+  if (users->empty() && caller.name == Caller::node().name) {
+    return {.kind = Kind::kInternal, .name = Caller::kNode};
+  }
+  return {.kind = Kind::kAnonymous, .name = account_name(router, caller)};
 }
 
 void note_key_use(const Router& router, const AccessTable& users, const net::Login& login) {

@@ -10,6 +10,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -49,6 +50,12 @@ inline constexpr int kResolveNamesMax = 256;
 // Returns the name of the net::Account that is charged for a caller's requests: the user, or the
 // user that a node acts for. For a caller without a verified key it is the IP address.
 [[nodiscard]] std::string account_name(const Router& router, const Caller& caller);
+
+// True if a client without a login may do nothing.
+[[nodiscard]] bool requires_login(const Router& router, const AccessPolicy& policy);
+// Says who is on a connection, by the users that this node knows now.
+[[nodiscard]] net::Identity identify(const Router& router, const AccessPolicy& policy,
+                                     const Caller& caller);
 
 // Has the hour of the last use of a key recorded, if that is due. check_request() does it for its
 // caller. May be called from any thread.

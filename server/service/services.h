@@ -4,10 +4,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/router.h"
@@ -28,7 +30,8 @@ void serve_append(const Router& router, Call call, Respond respond);
 // offset. These and serve_trim() ask this node's replica of `group`; sections.h finds the sections.
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                std::int64_t deadline_monotonic_us, Respond respond);
+                std::int64_t deadline_monotonic_us, const std::shared_ptr<net::Grant>& memory,
+                Respond respond);
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
                    std::int64_t deadline_monotonic_us, Respond respond);
 

@@ -249,21 +249,9 @@ TEST(ConnectionCensus, OneAddressCannotTakeAllConnections) {
   EXPECT_EQ(census.admit("10.0.0.1", false), Admission::kAdmitted);
   EXPECT_EQ(census.admit("10.0.0.1", false), Admission::kAdmitted);
   EXPECT_EQ(census.admit("10.0.0.1", false), Admission::kOnTrial);
-  census.begin_trial(3, [] {});
   EXPECT_EQ(census.admit("10.0.0.2", false), Admission::kAdmitted);
   EXPECT_EQ(census.admit("127.0.0.1", true), Admission::kAdmitted);
   EXPECT_EQ(census.admit("127.0.0.1", true), Admission::kOnTrial);
-}
-
-TEST(ConnectionCensus, ANewTrialTakesThePlaceOfTheOldest) {
-  ConnectionCensus census({.connections_max = 0, .trials_max = 2});
-  std::vector<std::uint64_t> ended;
-  for (std::uint64_t id = 1; id <= 5; ++id) {
-    EXPECT_EQ(census.admit("10.0.0.1", false), ConnectionCensus::Admission::kOnTrial);
-    census.begin_trial(id, [&ended, id] { ended.push_back(id); });
-    if (id == 2) census.leave(1, "10.0.0.1");
-  }
-  EXPECT_THAT(ended, testing::ElementsAre(2, 3));
 }
 
 // Somebody who opens connections and says nothing.
