@@ -131,11 +131,12 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 	prints a new key. Default: none; backups are signed, but not encrypted.
 
 *--limits-connections* _N_ (*LOGD_LIMITS_CONNECTIONS*, _limits.connections_)
-	Connections served at once. Default: 4096.
+	Connections of one user, or of all clients without a login. All users together get twice as many.
+	Default: 4096.
 
 *--limits-memory* _SIZE_ (*LOGD_LIMITS_MEMORY*, _limits.memory_)
-	Memory of the whole process, 64MiB or more. If all of it is in use, large requests are refused as
-	overloaded, and clients repeat them. Default: auto, which is 512MiB, or three quarters of the memory of
+	Memory of the whole process, 64MiB or more. Users share it: the requests of a user who has its share
+	wait, and its reads return less. Default: auto, which is 512MiB, or three quarters of the memory of
 	the machine or the container if that is less.
 
 *--print-config*

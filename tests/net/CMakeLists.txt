@@ -42,7 +42,7 @@ lignum_test(tally_tests SOURCES tally_tests.cc
 lignum_test(raft_codec_tests SOURCES raft_codec_tests.cc
   LIBRARIES lignum_peer lignum_peer_schema lignum_formats LABELS unit)
 
-lignum_test(server_session_tests SOURCES server_session_tests.cc
+lignum_test(server_session_tests SOURCES budget_tests.cc server_session_tests.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
 # Sanitized libraries would need the sanitizer in the stranger's program as well.

@@ -30,6 +30,7 @@
 #include "net/rpc/listener.h"
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -252,6 +253,17 @@ TEST(ConnectionCensus, OneAddressCannotTakeAllConnections) {
   EXPECT_EQ(census.admit("10.0.0.2", false), Admission::kAdmitted);
   EXPECT_EQ(census.admit("127.0.0.1", true), Admission::kAdmitted);
   EXPECT_EQ(census.admit("127.0.0.1", true), Admission::kOnTrial);
+}
+
+TEST_F(RpcServerTest, ClientThatDoesNotLogInIsClosedAndTheOldestGoesFirst) {
+  options_.requires_login = [] { return true; };
+  options_.session.budgets.logins = LoginSlots({.slots = 1});
+  start();
+  RawClient oldest = shaken();
+  RawClient newest = shaken();
+  EXPECT_TRUE(oldest.wait_closed());
+  EXPECT_EQ(options_.session.budgets.logins.usage().evictions, 1U);
+  EXPECT_TRUE(newest.wait_closed());
 }
 
 // Somebody who opens connections and says nothing.
