@@ -44,6 +44,7 @@ lignum_library(lignum_wire
     wire/buffers.cc
     wire/door.cc
     wire/login_slots.cc
+    wire/memory_meter.cc
     wire/message.cc
     wire/rpc_session.cc
     wire/server_session.cc
@@ -182,8 +183,8 @@ lignum_library(lignum_reading
     reading/search_hint.cc
     reading/stream_choice.cc
     reading/time_buckets.cc
-  PUBLIC lignum_client lignum_text Boost::json
-  PRIVATE lignum_query lignum_records fmt::fmt)
+  PUBLIC lignum_client lignum_text lignum_wire Boost::json
+  PRIVATE lignum_formats lignum_query lignum_records fmt::fmt)
 
 # The state of all nodes, taken together.
 lignum_library(lignum_cluster_view

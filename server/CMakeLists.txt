@@ -150,7 +150,7 @@ lignum_library(lignum_http_formats
     http/formats/loki_push.cc
     http/formats/loki_replies.cc
     http/formats/otlp_value.cc
-  PUBLIC lignum_client lignum_formats Boost::json
+  PUBLIC lignum_client lignum_formats lignum_wire Boost::json
   PRIVATE lignum_query lignum_records lignum_state protobuf::libprotobuf-lite fmt::fmt
           PkgConfig::RE2)
 

@@ -303,6 +303,9 @@ struct TailOptions {
   bool skip_gaps = false;
   // Limit for the bytes of batches in memory.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
+  // Is told the approximate memory of the tail when that changes: its shards, batches and counts.
+  // An error ends the tail. Called as `filter` is, possibly after the tail was destroyed.
+  std::function<Result<void>(std::size_t bytes)> on_memory = {};
 };
 
 // Reads several streams as one. Records are ordered by (append time, stream, shard, offset); the

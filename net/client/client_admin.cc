@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <future>
 #include <map>
 #include <optional>
@@ -158,6 +159,11 @@ Result<StreamDescription> AskingClient::change_stream(std::string_view name,
 }
 
 Result<std::vector<StreamDescription>> AskingClient::list_streams() {
+  return list_admitted([](const StreamDescription&) { return Result<void>(); });
+}
+
+Result<std::vector<StreamDescription>> AskingClient::list_admitted(
+    const std::function<Result<void>(const StreamDescription&)>& admit) {
   std::vector<StreamDescription> streams;
   std::string after;
   for (bool more = true; more;) {
@@ -174,7 +180,7 @@ Result<std::vector<StreamDescription>> AskingClient::list_streams() {
         return std::unexpected(wrong_answer());
       }
       after = stream.name();
-      streams.push_back(description_of(stream));
+      TRY(admit(streams.emplace_back(description_of(stream))));
     }
     more = page.more() && page.streams_size() > 0;
   }

@@ -132,6 +132,8 @@ class LastSearch {
   [[nodiscard]] Offset end(std::size_t shard) const { return ends_.at(shard).watermark; }
 
   [[nodiscard]] const std::vector<TailBounds>& ends() const { return ends_; }
+  // The memory of the positions that it keeps.
+  [[nodiscard]] std::size_t memory_bytes() const { return ring_.size() * sizeof(Place); }
 
   // Receives a record that passes the filter, in the merged order.
   void on_record(std::size_t shard, Offset offset, TimeUs append_time);

@@ -111,6 +111,8 @@ class TailReader {
   };
 
   [[nodiscard]] Result<void> check_options() const;
+  // Calls TailOptions::on_memory. If that fails, so does the tail.
+  [[nodiscard]] Result<void> report_memory();
   [[nodiscard]] Result<void> parse_start();
   void send_resolve(Moment now);
   // Requests the next names, as many as fit into one request.
@@ -175,6 +177,7 @@ class TailReader {
   bool resolving_ = false;
   // While names are looked up: the streams of the first names_done_ names.
   std::map<std::string, wire::StreamInfo, std::less<>> resolved_;
+  std::size_t resolved_shards_ = 0;
   std::size_t names_done_ = 0;
   std::size_t names_asked_ = 0;
   std::optional<Moment> resolve_at_;
@@ -212,6 +215,8 @@ class TailReader {
   std::optional<LastSearch> last_;
   std::optional<Current> current_;
   std::vector<FieldView> fields_;
+  // The memory of the batch or the counts that next() has returned last.
+  std::size_t shown_bytes_ = 0;
   // Since when the merge waits for a shard from which nothing arrives.
   std::optional<Moment> silent_since_;
   // Records wait until this time is closed.

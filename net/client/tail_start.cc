@@ -88,6 +88,7 @@ void TailReader::send_resolve(Moment now) {
   }
   resolving_ = true;
   resolved_.clear();
+  resolved_shards_ = 0;
   names_done_ = 0;
   send_names(now);
 }
@@ -135,7 +136,9 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
   }
   for (const wire::StreamInfo& stream : reply.streams()) {
     resolved_.insert_or_assign(stream.name(), stream);
+    resolved_shards_ += static_cast<std::size_t>(stream.shards_size());
   }
+  if (!report_memory()) return;
   names_done_ += names_asked_ - reply.names_left();
   if (names_done_ < options_.tail.streams.size()) {
     send_names(now);

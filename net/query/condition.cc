@@ -9,7 +9,6 @@
 #include <charconv>
 #include <compare>
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <span>
 #include <string>
@@ -76,9 +75,6 @@ bool NumberRange::contains(const Number& number) const {
 }
 
 namespace {
-
-// For the program and the states of one pattern. RE2 stays linear when it runs out of it.
-constexpr std::int64_t kPatternBytesMax = std::int64_t{1} << 19;
 
 re2::StringPiece piece_of(std::string_view text) { return {text.data(), text.size()}; }
 

@@ -24,6 +24,9 @@ class RE2;
 
 namespace lignum::query {
 
+// For the program and the states of one pattern. RE2 stays linear when it runs out of it.
+inline constexpr std::size_t kPatternBytesMax = std::size_t{1} << 19;
+
 // ASCII letters, digits and '_'.
 [[nodiscard]] bool in_a_word(char c);
 

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -22,13 +23,16 @@ constexpr TimeUs kSpanMax = TimeUs{1} << 55U;
 
 }  // namespace
 
-ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest)
+ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
+                         net::MemoryMeter& memory)
     : client_(client),
       options_(std::move(options)),
       range_(range),
       oldest_(std::max(oldest, range.since)),
       end_(options_.until),
-      span_(kFirstSpan) {
+      span_(kFirstSpan),
+      bytes_max_(std::min(kWindowBytesMax, memory.limit() / 8)),
+      charge_(memory) {
   options_.follow = false;
 }
 
@@ -66,7 +70,7 @@ void ReverseTail::close_window(bool too_large) {
   }
   everything_read_ = everything_read_ || start_ <= range_.since;
   end_ = start_;
-  if (bytes_ < kWindowBytesMax / 8) span_ = std::min(kSpanMax, span_ * kGrowth);
+  if (bytes_ < bytes_max_ / 8) span_ = std::min(kSpanMax, span_ * kGrowth);
 }
 
 bool ReverseTail::take(const ReadRecord& record) {
@@ -78,7 +82,7 @@ bool ReverseTail::take(const ReadRecord& record) {
   }
   records_.emplace_back(record);
   bytes_ += records_.back().bytes();
-  return bytes_ <= kWindowBytesMax || end_.value_or(start_) - start_ <= 1;
+  return bytes_ <= bytes_max_ || end_.value_or(start_) - start_ <= 1;
 }
 
 bool ReverseTail::take(const Gap& gap) {
@@ -111,6 +115,7 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
       newest_ = record->append_time;
     } else if (record != nullptr) {
       if (!take(*record)) close_window(true);
+      TRY(charge_.set(bytes_ + records_.capacity() * sizeof(OwnedRecord)));
     } else if (!std::holds_alternative<End>(item)) {
       return item;
     } else if (end_) {

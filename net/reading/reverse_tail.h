@@ -14,6 +14,7 @@
 
 #include "net/client/client.h"
 #include "net/reading/owned_record.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -40,8 +41,10 @@ class ReverseTail final : public Tail {
     std::optional<Offset> to;
   };
   // `options`: what to read; start and follow are ignored. `oldest`: the time when the first stream
-  // was created. Older records are found, too. The client outlives it.
-  ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest);
+  // was created. Older records are found, too. `memory` is charged for the records of a window,
+  // which take at most an eighth of its limit. The client and the meter outlive the tail.
+  ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
+              net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
   Result<Item> next(std::chrono::milliseconds wait) override;
   // A reverse tail cannot be resumed.
@@ -72,6 +75,8 @@ class ReverseTail final : public Tail {
   std::unique_ptr<Tail> window_;
   std::vector<OwnedRecord> records_;
   std::size_t bytes_ = 0;
+  const std::size_t bytes_max_;
+  net::MemoryCharge charge_;
   std::optional<OwnedRecord> shown_;
   std::vector<FieldView> fields_;
   // The ends of the reported gaps. A gap has no time, so several windows may meet it.

@@ -34,6 +34,9 @@ using Names = std::set<std::string, std::less<>>;
 constexpr std::uint64_t kSampleMax = 1'000;
 constexpr std::chrono::seconds kPatience{2};
 constexpr std::size_t kNamesShownMax = 20;
+// Limits for the field names that a sample keeps as suggestions.
+constexpr std::size_t kNamesMax = 1'000;
+constexpr std::size_t kNameBytesMax = 256;
 
 // Names the most similar field, or else all of them. Empty if there are none.
 std::string other_fields_text(std::string_view name, const Names& others) {
@@ -135,7 +138,7 @@ Sample sample(Client& client, const TailOptions& where, std::vector<query::Asked
     ++found.records;
     query::each_value(*record, [&](std::string_view name, std::string_view value) {
       if (!query::is_listed(name) || name == "key") return;
-      found.names.emplace(name);
+      if (found.names.size() < kNamesMax) found.names.emplace(name.substr(0, kNameBytesMax));
       if (!found.longer) found.longer = longer_value({.name = name, .value = value}, wanted);
     });
     std::erase_if(asked, [&](const query::AskedField& field) {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -160,18 +161,33 @@ void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
   }
   const bool is_first = queue_.empty();
   queued_bytes_ += request.batch.size();
-  if (!has_queued()) next_turns_.clear();
-  std::uint64_t& next_turn = next_turns_[request.account];
-  const std::uint64_t turn = std::max(next_turn, virtual_time_);
-  next_turn = turn + request.batch.size();
-  queue_.emplace(std::pair(turn, ++arrivals_),
-                 Queued{.request = std::move(request), .reply = std::move(reply)});
+  if (const std::int64_t due = request.not_before_us; due != 0) {
+    delayed_.emplace(due, Queued{.request = std::move(request), .reply = std::move(reply)});
+    return replica_.wake_by(due);
+  }
+  // A delayed append that is due may be an earlier one of the same producer.
+  if (!delayed_.empty()) release_delayed(ports_.now().monotonic_us);
+  enqueue({.request = std::move(request), .reply = std::move(reply)});
   if (!is_first) return;
   if (buggify(Buggify::kServerAppendQueued)) {
     return replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
   }
   drain_queue();
   if (has_queued()) replica_.wake_by(ports_.now().monotonic_us + kSweepUs);
+}
+
+void DataGroup::enqueue(Queued append) {
+  if (queue_.empty() && held_.empty()) next_turns_.clear();
+  std::uint64_t& next_turn = next_turns_[append.request.account];
+  const std::uint64_t turn = std::max(next_turn, virtual_time_);
+  next_turn = turn + append.request.batch.size();
+  queue_.emplace(std::pair(turn, ++arrivals_), std::move(append));
+}
+
+void DataGroup::release_delayed(std::int64_t now_us) {
+  while (!delayed_.empty() && delayed_.begin()->first <= now_us) {
+    enqueue(std::move(delayed_.extract(delayed_.begin()).mapped()));
+  }
 }
 
 bool DataGroup::is_in_transition(ShardKey shard) const {
@@ -288,6 +304,7 @@ void DataGroup::sweep_queue(const Now& now) {
 }
 
 void DataGroup::refuse_queue(const Refusal& refusal) {
+  release_delayed(std::numeric_limits<std::int64_t>::max());
   auto held = std::exchange(held_, {});
   Queue queued = std::exchange(queue_, {});
   if (!mutant(Mutant::kQueuedBytesLeak)) queued_bytes_ = 0;
@@ -562,6 +579,7 @@ void DataGroup::on_applied(const Entry& entry) {
 }
 
 std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
+  release_delayed(now.monotonic_us);
   if (has_queued() && now.monotonic_us >= sweep_at_) sweep_queue(now);
   drain_queue();
   if (starts_untold_) forget_below_starts();
@@ -576,6 +594,7 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
   if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);
   if (has_queued()) next = std::min(next, sweep_at_);
+  if (!delayed_.empty()) next = std::min(next, delayed_.begin()->first);
   return next;
 }
 

@@ -154,9 +154,15 @@ class DataGroup final : public Group {
   void on_restored() override;
   std::optional<std::int64_t> on_timer(const Now& now) override;
 
-  [[nodiscard]] bool has_queued() const { return !queue_.empty() || !held_.empty(); }
+  [[nodiscard]] bool has_queued() const {
+    return !queue_.empty() || !held_.empty() || !delayed_.empty();
+  }
   // True while the shard takes no appends, but is about to take them or to pass them on.
   [[nodiscard]] bool is_in_transition(ShardKey shard) const;
+  // Gives the append its turn in queue_.
+  void enqueue(Queued append);
+  // Moves the delayed appends that are due to the queue.
+  void release_delayed(std::int64_t now_us);
   // Serves queued appends in order, until one has to wait for room.
   void drain_queue();
   // Serves the first append of queue_. Returns false if it has to wait for room.
@@ -219,7 +225,9 @@ class DataGroup final : public Group {
   // Appends that have left queue_ and wait for a shard in transition, so that they do not block
   // other shards. They keep their turns. No list is empty.
   std::map<ShardKey, Queue> held_;
-  // Of both.
+  // Appends that have not entered queue_ yet, by AppendRequest::not_before_us.
+  std::multimap<std::int64_t, Queued> delayed_;
+  // Of all three.
   std::size_t queued_bytes_ = 0;
   std::int64_t sweep_at_ = 0;
   // The last append that checked for room found the disk full.

@@ -96,6 +96,9 @@ struct AppendRequest {
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
   // Names the account. Accounts take turns in the queue; the appends of each keep their order.
   std::string account{};
+  // The append waits until this monotonic time, because its user is above the write rate. These
+  // times do not decrease for one user, so the order of its appends is kept.
+  std::int64_t not_before_us = 0;
 };
 
 struct AppendOutcome {

@@ -350,7 +350,12 @@ class HttpSession {
         parser_->is_done() ? 0 : parser_->content_length().value_or(kChunkedBodyBytes);
     // Without a body there is nothing to wait for.
     Result<net::Grant> memory = pool.try_acquire(exchange_->account(), 0);
-    if (bytes > 0) memory = co_await acquire(pool, bytes, deadline);
+    const Request& request = exchange_->request();
+    const bool unpacks = parser_->content_length() &&
+                         exchange_->account().direction == net::Account::Direction::kWrite;
+    const std::size_t wanted =
+        unpacks ? memory_estimate(request, bytes, pool.largest_grant()) : bytes;
+    if (bytes > 0) memory = co_await acquire(pool, wanted, deadline);
     if (!memory) co_return std::unexpected(memory.error());
     exchange_->memory() = *std::move(memory);
     parser_->get().body().reserve(bytes);

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <future>
 #include <memory>
 #include <optional>
@@ -11,7 +12,11 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/reading/pause.h"
+#include "net/wire/budget.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
@@ -36,6 +41,10 @@ namespace {
 
 // A group that hangs is not waited for: the reply lacks what it would say.
 constexpr std::chrono::seconds kNodeAnswersWithin{5};
+// How long a write waits for the memory to unpack its body.
+constexpr std::chrono::seconds kMemoryWaitMax{10};
+// How often a waiting request checks whether the node stops.
+constexpr std::chrono::milliseconds kLookEvery{100};
 
 wire::Response ask(const ServiceContext& node, const Caller& caller, wire::Request request) {
   const auto answer = std::make_shared<std::promise<wire::Response>>();
@@ -44,6 +53,43 @@ wire::Response ask(const ServiceContext& node, const Caller& caller, wire::Reque
            [answer](Answer replied) { answer->set_value(std::move(replied.response)); });
   if (future.wait_for(kNodeAnswersWithin) != std::future_status::ready) return {};
   return future.get();
+}
+
+std::size_t received_bytes(const Request& request) {
+  std::size_t bytes = request.body.size();
+  for (const std::string& segment : request.path) bytes += sizeof segment + segment.size();
+  for (const auto* const pairs : {&request.parameters, &request.headers}) {
+    for (const auto& pair : *pairs) bytes += sizeof pair + pair.first.size() + pair.second.size();
+  }
+  return bytes;
+}
+
+// Waits until a write that was refused memory can have twice as much as it needed then.
+Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::MemoryMeter& memory,
+                             std::chrono::steady_clock::time_point deadline) {
+  struct Signal {
+    Mutex mutex;
+    ConditionVariable changed;
+  };
+  const auto signal = std::make_shared<Signal>();
+  // An account that holds something already gets less than half of the pool.
+  const std::size_t wanted = std::min(2 * memory.take_refusal(), pool.options().units / 3);
+  if (std::chrono::steady_clock::now() >= deadline) return std::unexpected(pool.exhausted());
+  // The request holds its body meanwhile. The deadline ends a deadlock among such holders.
+  TRY_ASSIGN(grant, pool.acquire(exchange.account(), wanted, [signal] {
+    const MutexLock lock(signal->mutex);
+    signal->changed.notify_all();
+  }));
+  {
+    const MutexLock lock(signal->mutex);
+    while (!grant.ready() && !exchange.is_stopping() &&
+           std::chrono::steady_clock::now() < deadline) {
+      signal->changed.wait_until(signal->mutex, std::chrono::steady_clock::now() + kLookEvery);
+    }
+  }
+  if (!grant.ready()) return std::unexpected(pool.exhausted());
+  memory.absorb(std::move(grant));
+  return {};
 }
 
 }  // namespace
@@ -113,22 +159,40 @@ class HttpService::Impl final : public Application {
              });
   }
 
-  // False, and a reply, if the user is above the rate. This is the only check of a write, so the
-  // rate never splits one. What is read is counted where it is read.
-  [[nodiscard]] bool is_within_rate(Exchange& exchange) {
-    using Flow = RateLimits::Flow;
-    const bool writes = right_for(exchange.request()) == Right::kWrite;
-    const std::int64_t wait_us =
-        admit_bytes(parts_.node, exchange.caller(), writes ? Flow::kWrite : Flow::kRead,
-                    writes ? exchange.request().body.size() : 0);
-    if (wait_us == 0) return true;
-    if (writes) ++rejections_.rate_limited_requests;
+  Reply refuse_by_rate(RateLimits::Flow flow, std::int64_t wait_us) {
+    if (flow == RateLimits::Flow::kWrite) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = (wait_us + 999'999) / 1'000'000;
     Reply reply =
         reply_to(Error(Errc::kOverloaded, "this user is above its rate on this node; retry later"));
     reply.headers = {{"Retry-After", std::to_string(seconds)}};
-    exchange.reply(reply);
+    return reply;
+  }
+
+  // False, and a reply, if the user is so far above the rate that the request need not be parsed.
+  // Counts nothing: admit_write() counts writes, and reads are counted where they are read.
+  [[nodiscard]] bool is_within_rate(Exchange& exchange) {
+    using Flow = RateLimits::Flow;
+    const bool writes = right_for(exchange.request()) == Right::kWrite;
+    const Flow flow = writes ? Flow::kWrite : Flow::kRead;
+    const std::int64_t wait_us = admit_bytes(parts_.node, exchange.caller(), flow, 0);
+    if (wait_us <= (writes ? kWriteDelayMaxUs : 0)) return true;
+    exchange.reply(refuse_by_rate(flow, wait_us));
     return false;
+  }
+
+  // See Backend::admit_write. A write is admitted as a whole, so the rate never splits it.
+  [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
+    const std::int64_t wait_us = admit_bytes(parts_.node, exchange.caller(),
+                                             RateLimits::Flow::kWrite, bytes, kWriteDelayMaxUs);
+    if (wait_us > kWriteDelayMaxUs) return refuse_by_rate(RateLimits::Flow::kWrite, wait_us);
+    std::chrono::milliseconds left((wait_us + 999) / 1000);
+    for (; left.count() > 0; left -= kLookEvery) {
+      if (exchange.is_stopping()) {
+        return reply_to(Error(Errc::kShuttingDown, "the node is stopping; use another node"));
+      }
+      pause_for(std::min(left, kLookEvery));
+    }
+    return std::nullopt;
   }
 
   void serve_caller(Exchange& exchange) {
@@ -137,28 +201,30 @@ class HttpService::Impl final : public Application {
     if (login) note_key_use(router, *router.users(), *login);
     const Strangers::Visit visit(parts_.strangers, login ? "" : exchange.caller().address);
     if (!is_within_rate(exchange)) return;
-    UserClient client(clients_.now(), gate_, exchange.caller());
-    const std::uint64_t body_bytes = exchange.request().body.size();
-    const auto charge_write = [&](std::uint64_t bytes) {
-      charge_bytes(parts_.node, exchange.caller(), RateLimits::Flow::kWrite,
-                   bytes - std::min(bytes, body_bytes));
-    };
-    http::serve({.client = client,
-                 .streams = streams_,
-                 .recent_lines = recent_lines_,
-                 .cluster = cluster_,
-                 .consumers = consumers_,
-                 .ask_node =
-                     [this](const Caller& caller, wire::Request request) {
-                       return ask(parts_.node, caller, std::move(request));
-                     },
-                 .gate = gate_,
-                 .latencies = parts_.latencies,
-                 .log = parts_.log,
-                 .connections = [this] { return door_.connections(); },
-                 .charge_write = charge_write,
-                 .rejections = rejections_},
-                exchange);
+    const net::Budget& pool = parts_.node.budgets.memory;
+    net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
+                                                .limit = pool.largest_grant()});
+    const auto deadline = std::chrono::steady_clock::now() + kMemoryWaitMax;
+    UserClient client(clients_.now(), gate_, exchange.caller(), memory);
+    http::serve(
+        {.client = client,
+         .streams = streams_,
+         .recent_lines = recent_lines_,
+         .cluster = cluster_,
+         .consumers = consumers_,
+         .ask_node =
+             [this](const Caller& caller, wire::Request request) {
+               return ask(parts_.node, caller, std::move(request));
+             },
+         .gate = gate_,
+         .latencies = parts_.latencies,
+         .log = parts_.log,
+         .connections = [this] { return door_.connections(); },
+         .memory = memory,
+         .wait_for_memory = [&] { return wait_for_memory(pool, exchange, memory, deadline); },
+         .admit_write = [&](std::uint64_t bytes) { return admit_write(exchange, bytes); },
+         .rejections = rejections_},
+        exchange);
   }
 
   const Parts parts_;

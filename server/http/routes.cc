@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstddef>
+#include <expected>
 #include <optional>
 #include <span>
 #include <string>
@@ -11,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
 #include "server/http/backend.h"
@@ -129,6 +131,17 @@ Replied handle(const Backend& backend, Exchange& exchange) {
   return reply;
 }
 
+// A handler has freed all but its reply, which a slow client may take long to read. A reply that
+// was made after memory was refused may be incomplete.
+Result<void> charge_reply(const Reply& reply, std::size_t used_before, net::MemoryMeter& memory) {
+  if (reply.status == 200) TRY(memory.check());
+  memory.remove(memory.used() - used_before);
+  // Each worker may hold one small reply.
+  if (reply.body.size() > net::MemoryMeter::kStepBytes) TRY(memory.add(reply.body.size()));
+  memory.trim();
+  return {};
+}
+
 }  // namespace
 
 std::span<const Route> routes() { return kRoutes; }
@@ -165,7 +178,15 @@ std::optional<Reply> serve_public(const Request& request, const Readiness& readi
 }
 
 void serve(const Backend& backend, Exchange& exchange) {
-  const Replied replied = handle(backend, exchange);
+  const std::size_t used = backend.memory.used();
+  Replied replied = handle(backend, exchange);
+  backend.client.forget_streams();
+  // The outcome of a write must be reported, and is short.
+  if (replied && *replied && right_for(exchange.request()) != Right::kWrite) {
+    if (auto charged = charge_reply(**replied, used, backend.memory); !charged) {
+      replied = std::unexpected(std::move(charged).error());
+    }
+  }
   if (!replied) {
     backend.log.note_refusal(exchange.caller(), action_of(exchange.request()), replied.error());
     return exchange.reply(reply_to(replied.error()));

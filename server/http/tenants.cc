@@ -66,6 +66,7 @@ void set_tenant(const std::string& tenant, Record& record) {
     if (query::label_name(field.name) == kTenantField) field.name.insert(0, "original_");
   }
   if (tenant == kNoTenant) return;
+  record.fields.reserve(record.fields.size() + 1);
   record.fields.insert(record.fields.begin(), {.name = std::string(kTenantField), .value = tenant});
 }
 

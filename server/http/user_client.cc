@@ -1,6 +1,8 @@
 #include "server/http/user_client.h"
 
+#include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <future>
@@ -16,7 +18,9 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/reading/event_time_tail.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -28,11 +32,39 @@ namespace lignum::server::http {
 
 namespace {
 
+// The memory of a tail. The client's thread reports it, and may do so after the request has ended.
+class TailCharge {
+ public:
+  explicit TailCharge(net::MemoryMeter& memory) : charge_(std::in_place, memory) {}
+
+  Result<void> set(std::size_t bytes) {
+    const MutexLock lock(mutex_);
+    return charge_ ? charge_->set(bytes) : fail(Errc::kCancelled, "the request has ended");
+  }
+  // The meter is not used after this.
+  void detach() {
+    const MutexLock lock(mutex_);
+    charge_.reset();
+  }
+
+ private:
+  Mutex mutex_;
+  std::optional<net::MemoryCharge> charge_ GUARDED_BY(mutex_);
+};
+
 // The nodes check the rights of the user for each read, but do not see with which key it came.
 class UserTail final : public Tail {
  public:
-  UserTail(std::unique_ptr<Tail> tail, const Gate& gate, const Caller& caller)
-      : tail_(std::move(tail)), gate_(gate), caller_(caller) {}
+  UserTail(std::unique_ptr<Tail> tail, const Gate& gate, const Caller& caller,
+           std::shared_ptr<TailCharge> charge, net::MemoryCharge& listing)
+      : tail_(std::move(tail)),
+        gate_(gate),
+        caller_(caller),
+        charge_(std::move(charge)),
+        listing_(listing) {}
+  ~UserTail() override { charge_->detach(); }
+  UserTail(const UserTail&) = delete;
+  UserTail& operator=(const UserTail&) = delete;
 
   Result<Item> next(std::chrono::milliseconds wait) override {
     constexpr std::chrono::seconds kCheckEvery{1};
@@ -40,6 +72,9 @@ class UserTail final : public Tail {
     if (now >= check_at_) {
       check_at_ = now + kCheckEvery;
       TRY(gate_.check(caller_, {.right = Right::kLogin}, Rules::kKnown));
+      // A tail may run for days after a burst.
+      listing_.clear();
+      listing_.meter().trim();
     }
     return tail_->next(wait);
   }
@@ -51,6 +86,8 @@ class UserTail final : public Tail {
   const std::unique_ptr<Tail> tail_;
   const Gate& gate_;
   const Caller& caller_;
+  const std::shared_ptr<TailCharge> charge_;
+  net::MemoryCharge& listing_;
   std::chrono::steady_clock::time_point check_at_;
 };
 
@@ -86,7 +123,14 @@ Result<AppendAck> UserClient::append_expecting(std::string_view stream, ShardNum
 }
 
 Result<std::vector<StreamDescription>> UserClient::visible_streams() {
-  return AskingClient::list_streams();
+  listing_.clear();
+  return list_admitted([this](const StreamDescription& stream) {
+    // Callers filter the list into a second one, and copy the names.
+    std::size_t bytes = 4 * sizeof stream + 3 * stream.name.size() +
+                        stream.shards.capacity() * sizeof(StreamDescription::Shard);
+    for (const auto& [name, value] : stream.config) bytes += 128 + name.size() + value.size();
+    return listing_.add(bytes);
+  });
 }
 
 Result<std::vector<StreamDescription>> UserClient::list_streams() {
@@ -113,8 +157,16 @@ Result<std::unique_ptr<Tail>> UserClient::tail(TailOptions options) {
     TRY(gate_.check(caller_, {.right = Right::kRead, .name = stream}, Rules::kNewest));
   }
   TRY(restrict_to(tail_condition_, options));
-  TRY_ASSIGN(tail, shell_->tail_for(user_, std::move(options)));
-  return std::make_unique<UserTail>(std::move(tail), gate_, caller_);
+  // Many readers share the pool, and few streams need little read-ahead.
+  constexpr std::size_t kStreamBufferBytes = std::size_t{2} << 20;
+  options.buffer_bytes_max = std::min({options.buffer_bytes_max, listing_.meter().limit() / 16,
+                                       options.streams.size() * kStreamBufferBytes});
+  auto charge = std::make_shared<TailCharge>(listing_.meter());
+  options.on_memory = [charge](std::size_t bytes) { return charge->set(bytes); };
+  auto tail = shell_->tail_for(user_, std::move(options));
+  if (tail) return std::make_unique<UserTail>(*std::move(tail), gate_, caller_, charge, listing_);
+  charge->detach();
+  return tail;
 }
 
 std::future<net::CallResult> UserClient::begin_to_ask(wire::Request request,

@@ -15,6 +15,7 @@
 #include "net/client/client.h"
 #include "net/client/client_shell.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -31,9 +32,15 @@ namespace lignum::server::http {
 // Used by one thread.
 class UserClient final : public net::AskingClient {
  public:
-  // Gate and caller outlive it.
-  UserClient(std::shared_ptr<net::ClientShell> shell, const Gate& gate, const Caller& caller)
-      : shell_(std::move(shell)), gate_(gate), caller_(caller), user_(gate.user_of(caller)) {}
+  // `memory` is charged for tails and lists of streams. Gate, caller and meter outlive the client,
+  // and the client outlives its tails.
+  UserClient(std::shared_ptr<net::ClientShell> shell, const Gate& gate, const Caller& caller,
+             net::MemoryMeter& memory)
+      : shell_(std::move(shell)),
+        gate_(gate),
+        caller_(caller),
+        user_(gate.user_of(caller)),
+        listing_(memory) {}
 
   [[nodiscard]] const Caller& caller() const { return caller_; }
   // kPermissionDenied if the caller may not append to the stream, whether that exists or not.
@@ -46,6 +53,8 @@ class UserClient final : public net::AskingClient {
   Result<std::vector<StreamDescription>> list_streams() override;
   // Those on which it has any right.
   [[nodiscard]] Result<std::vector<StreamDescription>> visible_streams();
+  // Ends the charge for the newest list, which the caller has freed.
+  void forget_streams() { listing_.clear(); }
 
   Result<void> append(std::string_view stream, Record record, AppendCallback done) override;
   Result<void> append_view(std::string_view stream, const BorrowedRecord& record,
@@ -75,6 +84,8 @@ class UserClient final : public net::AskingClient {
   const Gate& gate_;
   const Caller& caller_;
   const std::string user_;
+  // For the newest list of streams, until a tail is read.
+  net::MemoryCharge listing_;
   std::string tail_condition_;
   // The stream that was checked last. The rules may change during a request, which is short.
   std::string writable_;

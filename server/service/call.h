@@ -49,6 +49,8 @@ struct Call {
   bool from_kafka = false;
   // Of an append: the section to send it to, in place of the newest one.
   std::optional<net::Section> section{};
+  // Of an append whose user is above its rate: the monotonic time until which it waits.
+  std::int64_t not_before_us = 0;
   // Who is charged for the request in ServiceContext::budgets. Set by dispatch().
   net::Account account{};
   // The grant that a read grows for its reply, before it responds. Null: not charged.

@@ -41,7 +41,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kInitProducer:
       return serve_init_producer(router, call, std::move(respond));
     case Body::kAppend:
-      return serve_append(router, std::move(call), std::move(respond));
+      return serve_append(context, std::move(call), std::move(respond));
     case Body::kRead:
     case Body::kOffsets:
     case Body::kTrim:

@@ -1,5 +1,6 @@
 #include "server/service/rates.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -26,23 +27,31 @@ std::uint64_t rate_of(const User& user, Flow flow) {
 }  // namespace
 
 std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
-                         std::uint64_t bytes) {
+                         std::uint64_t bytes, std::int64_t patience_us) {
   const auto users = context.router.users();
   const User* const user = users->empty() ? nullptr : acting_user(*users, caller);
   if (user == nullptr || rate_of(*user, flow) == 0) return 0;
   return context.rates->admit(user->name, flow, rate_of(*user, flow), bytes,
-                              context.router.now().monotonic_us);
+                              context.router.now().monotonic_us, patience_us);
 }
 
-std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& call) {
+std::optional<Answer> refuse_by_rate(const ServiceContext& context, Call& call) {
   const bool writes = call.request.has_append();
   const bool reads = call.request.has_read() || call.request.bulk().has_read();
   if (call.from_kafka || (!writes && !reads)) return std::nullopt;
   // The node that received the HTTP request has admitted it as a whole.
   if (writes && call.caller.acts_for_others) return std::nullopt;
-  const std::int64_t wait_us = admit_bytes(
-      context, call.caller, writes ? Flow::kWrite : Flow::kRead, writes ? call.payload.size() : 0);
-  if (wait_us == 0) return std::nullopt;
+  const std::int64_t now_us = context.router.now().monotonic_us;
+  // Half of the time is left for the append itself. A forwarded append cannot carry a delay.
+  const std::int64_t patience_us =
+      writes && call.request.forward_to().empty()
+          ? std::clamp<std::int64_t>((call.deadline_monotonic_us - now_us) / 2, 0, kWriteDelayMaxUs)
+          : 0;
+  const std::int64_t wait_us =
+      admit_bytes(context, call.caller, writes ? Flow::kWrite : Flow::kRead,
+                  writes ? call.payload.size() : 0, patience_us);
+  if (wait_us > 0) call.not_before_us = now_us + wait_us;
+  if (wait_us <= patience_us) return std::nullopt;
   constexpr std::int64_t kMillisecond = 1000;
   const std::int64_t wait_ms = (wait_us + kMillisecond - 1) / kMillisecond;
   Answer refused = failure(

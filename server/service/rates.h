@@ -14,13 +14,19 @@
 
 namespace lignum::server {
 
-// Counts `bytes` for the user of `caller`. Returns 0, or the µs after which the user may continue;
-// then nothing was counted, and the request must be refused.
-[[nodiscard]] std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller,
-                                       RateLimits::Flow flow, std::uint64_t bytes);
+// A write above the rate is delayed for at most this long, and refused if it would wait longer.
+// Agents such as Promtail give up on a request after 10 s.
+inline constexpr std::int64_t kWriteDelayMaxUs = 5'000'000;
 
-// Returns the refusal of an append or read whose user is above the rate.
-[[nodiscard]] std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& call);
+// Returns the µs after which the user of `caller` may continue. Counts `bytes` only if that is at
+// most `patience_us`; otherwise the request must not be served.
+[[nodiscard]] std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller,
+                                       RateLimits::Flow flow, std::uint64_t bytes,
+                                       std::int64_t patience_us = 0);
+
+// Applies the user's rate to an append or read. Sets Call::not_before_us of an append that must
+// wait. Returns the refusal of a read above the rate, or of an append that would wait too long.
+[[nodiscard]] std::optional<Answer> refuse_by_rate(const ServiceContext& context, Call& call);
 
 // Counts `bytes` of a request that was admitted before their number was known.
 void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimits::Flow flow,

@@ -24,7 +24,7 @@ namespace lignum::server {
 // The batch is checked here, on the connection's lane, so that groups on one lane do not wait for
 // the checks of others. All later work is constant for each batch (rule A6).
 
-void serve_append(const Router& router, Call call, Respond respond);
+void serve_append(const ServiceContext& context, Call call, Respond respond);
 
 // The read services: read batches of a section from an offset on, and get its first and next
 // offset. These and serve_trim() ask this node's replica of `group`; sections.h finds the sections.

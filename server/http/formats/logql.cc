@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/query/query.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_filter.h"
 #include "server/http/formats/logql_lines.h"
@@ -407,13 +408,17 @@ bool LokiQuery::run_stages(LokiRow& row) const {
   return std::ranges::all_of(stages, [&row](const auto& stage) { return stage(row); });
 }
 
-Result<LokiQuery> read_logql(std::string_view text) {
+Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {
   if (text.size() > query::Query::kBytesMax) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("LogQL has at most {} bytes", query::Query::kBytesMax));
   }
-  LogqlScanner in(text);
+  // Two characters may become a node of a tree, which is copied once.
+  constexpr std::size_t kBytesPerCharacter = 256;
+  TRY(memory.add(kBytesPerCharacter * text.size()));
+  LogqlScanner in(text, memory);
   auto query = Parser(in).run();
+  TRY(memory.check());
   // It comes first, because it may be the cause of another error.
   TRY(in.check_escapes());
   return query;

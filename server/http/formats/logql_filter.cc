@@ -18,10 +18,12 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/condition.h"
 #include "net/query/labels.h"
 #include "net/query/query.h"
 #include "net/query/unicode.h"
 #include "net/records/level_words.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_address.h"
 #include "server/http/formats/logql_parsers.h"
@@ -392,9 +394,24 @@ Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth) {
 
 Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
                                                       const std::string& expression) {
-  auto compiled = std::make_shared<const re2::RE2>(expression, re2::RE2::Quiet);
-  if (compiled->ok()) return compiled;
-  return in.refuse("this is not a regular expression: " + compiled->error());
+  auto compiled = compile_regex(expression, in.memory());
+  if (!compiled) return in.refuse(compiled.error().message());
+  return compiled;
+}
+
+Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& expression,
+                                                      net::MemoryMeter& memory) {
+  TRY(memory.add(query::kPatternBytesMax + query::regex_parser_bytes(expression)));
+  re2::RE2::Options options(re2::RE2::Quiet);
+  options.set_max_mem(query::kPatternBytesMax);
+  auto compiled = std::make_shared<const re2::RE2>(expression, options);
+  if (!compiled->ok()) {
+    return fail(Errc::kInvalidArgument, "this is not a regular expression: " + compiled->error());
+  }
+  // To find groups, RE2 may keep two threads for each instruction, each with all positions.
+  TRY(memory.add(2 * sizeof(re2::StringPiece) * static_cast<std::size_t>(compiled->ProgramSize()) *
+                 static_cast<std::size_t>(compiled->NumberOfCapturingGroups())));
+  return compiled;
 }
 
 Result<LineFilter::Alternative> LineFilter::read_alternative(LogqlScanner& in, char kind) {
