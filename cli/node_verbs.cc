@@ -310,7 +310,10 @@ Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
       if (const auto removed = remove_when_silent(session, node); !removed) {
         return explained(removed.error(), "removed");
       }
-      session.terminal.status(fmt::format("node {} is removed", options.node));
+      session.terminal.status(
+          fmt::format("node {} is removed. Its disk still has the cluster's token: erase it, or "
+                      "rotate the token (docs/operating/access.md)",
+                      options.node));
       return ExitCode::kOk;
   }
   return ExitCode::kOk;

@@ -31,7 +31,9 @@
 #include "net/wire/succession.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/backup/restore.h"
+#include "server/meta/meta_state.h"
 #include "server/process/credentials.h"
 #include "server/settings/command_line.h"
 #include "storage/format/data_layout.h"
@@ -123,6 +125,28 @@ Result<schema::BackupRecord> read_accepted(net::BackupFolder& folder, const std:
                                                    accepted.error().message(), advice));
 }
 
+// An earlier backup does not know of a rotation, so it would accept the rotated token again. The
+// later backup `name` cannot be authenticated with that token; a forged one only rules out the
+// flag.
+Result<void> check_not_rotated(net::BackupFolder& folder, const std::string& name) {
+  const auto later = folder.backup(name);
+  if (!later || later->groups().empty() || folder.keys().accepts_signer(*later)) return {};
+  const auto state = folder.state(later->groups(0));
+  MetaState catalogue;
+  // The record of the cluster sorts first.
+  if (!state || state->pairs().empty() ||
+      !catalogue.restore(state->pairs(0).key(), state->pairs(0).value())) {
+    return {};
+  }
+  const std::string& key = folder.keys().clusters.front();
+  if (catalogue.token_state(key) != TokenState::kRetired) return {};
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("the token was rotated before backup {} and cannot be used again. Replace "
+                  "--old-cluster-is-gone and --token-file with --cluster-key={}",
+                  name, key));
+}
+
 // The newest backup that fits the request.
 Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
                       net::BackupStore& store, const net::BackupKeys& keys) {
@@ -138,6 +162,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
   TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
   std::size_t incomplete = 0;
   for (const auto& [name, file] : files | std::views::reverse) {
+    if (request.old_cluster_is_gone) TRY(check_not_rotated(folder, name));
     auto read = read_accepted(folder, name, request, parts);
     // Names begin with the time: a damaged backup after `until` does not matter.
     const bool is_later =

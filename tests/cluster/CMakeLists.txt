@@ -110,6 +110,11 @@ if(TARGET logd AND TARGET logctl)
     endforeach()
     add_test(NAME systemd_units COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/systemd_test.py)
     set_tests_properties(systemd_units PROPERTIES LABELS cluster TIMEOUT 180 SKIP_RETURN_CODE 77)
+    foreach(test Rotation MissedRotation Revocation IsolatedNode Audit)
+      add_test(NAME secrets_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/secrets_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(secrets_${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 300)
+    endforeach()
     foreach(test Membership Tunnel FollowAfterLoss)
       add_test(NAME operations_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/operations_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
