@@ -107,9 +107,9 @@ Result<Grant> ServerSession::take_memory(const wire::Request& request, std::size
   if (!internal && !account_.is(Kind::kUnauthenticated)) return account_.take();
   static_cast<void>(account_.take());
   const Budget& pool = account_.memory();
-  // The entry node has accepted the request, so it must be able to fit.
-  const std::size_t cost =
-      std::min(request_cost(header_bytes, payload_bytes), pool.largest_grant());
+  // The copies of an internal append are not charged again: the entry node has charged the user,
+  // and Raft's window bounds them here.
+  const std::size_t cost = request_cost(header_bytes, 0) + payload_bytes;
   if (!internal) return pool.try_acquire({.name = "(unauthenticated)"}, cost);
   return pool.try_acquire({.name = request.acts_for(), .direction = direction_for(payload_bytes)},
                           cost);

@@ -51,7 +51,7 @@ Result<bool> SessionAccount::reserve(Account::Direction direction, std::size_t b
 }
 
 bool SessionAccount::has_waited(Moment now, Moment limit) {
-  if (!waiting_) return false;
+  if (!request_ || request_->ready()) return false;
   if (!waiting_since_) waiting_since_ = now;
   return now - *waiting_since_ >= limit;
 }

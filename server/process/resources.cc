@@ -99,7 +99,7 @@ constexpr std::uint64_t kCacheMin = std::uint64_t{64} << 10;
 constexpr std::uint64_t kCacheMax = std::uint64_t{8} << 20;
 // With these, a batch of the largest size always fits.
 constexpr std::uint64_t kCallersMin = std::uint64_t{30} << 20;
-constexpr std::uint64_t kInternalMin = std::uint64_t{4} << 20;
+constexpr std::uint64_t kInternalMin = std::uint64_t{18} << 20;
 // One unpacked batch.
 constexpr std::uint64_t kScratchMin = std::uint64_t{16} << 20;
 // Heaps of malloc: each keeps some of what was freed.
@@ -195,7 +195,7 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
       MemoryPlan::kFixed + scratch + plan.cache * (groups + 1) + plan.finder + plan.logins;
   const std::uint64_t rest = plan.total - std::min(plan.total, reserved);
   plan.internal = std::max(rest / 8, kInternalMin);
-  plan.callers = std::max(rest - rest / 8, kCallersMin);
+  plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);
   plan.planned = reserved + plan.internal + plan.callers;
   plan.kept = std::clamp<std::uint64_t>(plan.total / 64, kKeptMin, kKeptMax);
   return plan;

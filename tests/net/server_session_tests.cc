@@ -322,7 +322,7 @@ TEST_F(ServerSessionMemory, InternalConnectionRefusesOneUserAndServesTheNext) {
   for (const std::uint64_t id : {2U, 3U, 4U}) {
     wire::Request request = stat(id);
     request.set_acts_for(id < 4 ? "eve" : "ada");
-    put(request, id < 4 ? 100'000 : 70'000);
+    put(request, id < 4 ? 300'000 : 70'000);
   }
   expect_refused(3);
   EXPECT_EQ(taken_.size(), 2U);
