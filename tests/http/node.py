@@ -13,7 +13,8 @@ class Node:
 
     http_host = "127.0.0.1"
 
-    def __init__(self, programs, folder, flags=()):
+    def __init__(self, programs, folder, flags=(), wrapper=()):
+        self.wrapper = wrapper
         self.flags = flags
         self.programs = pathlib.Path(programs)
         self.folder = folder
@@ -23,7 +24,7 @@ class Node:
         log = self.folder / "log"
         with log.open("wb") as output:
             self.process = subprocess.Popen(
-                [self.programs / "logd", "--data", self.folder / "data",
+                [*self.wrapper, self.programs / "logd", "--data", self.folder / "data",
                  "--listen", "127.0.0.1:0", "--http", f"{self.http_host}:{port}", *self.flags],
                 stdout=output, stderr=subprocess.STDOUT)
         deadline = time.monotonic() + 20
