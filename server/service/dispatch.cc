@@ -139,6 +139,14 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
   };
 }
 
+// Clients stay with a node that is unavailable. But if its users have expired it may be isolated,
+// and kNotLeader makes them try the others.
+Answer reply_to_refusal(const ServiceContext& context, const Error& refusal) {
+  const bool expired = refusal.code() == Errc::kUnavailable && !context.router.users()->empty() &&
+                       !trusts_users(context.router, context.access);
+  return failure(expired ? Error(Errc::kNotLeader, refusal.message()) : refusal);
+}
+
 void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
   if (auto refused = refuse_by_rate(context, call)) return (*back)(*std::move(refused));
   std::optional<Caller> reader;
@@ -176,7 +184,7 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
         return check_request(context.router, context.access, held->caller, held->request);
       },
       [&context, held, back](const Result<void>& checked) {
-        if (!checked) return (*back)(failure(checked.error()));
+        if (!checked) return (*back)(reply_to_refusal(context, checked.error()));
         serve_safely(context, std::move(*held), back);
       });
 }

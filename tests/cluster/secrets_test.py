@@ -252,10 +252,10 @@ class MissedRotation(Case):
         first, second, third = self.start_three()
         first.add_user("ada", "--admin")
         first.logctl("append", "app", "--create", stdin="secret\n")
-        wait_for(lambda: "ada" in third.logctl("users", "ls"))
+        self.assertIn("ada", third.logctl("users", "ls"))
         third.stop()
         self.rotate(first, second)
-        first.add_user("ben", "--read", "app")
+        _, key = first.add_user("ben", "--read", "app")
         self.assertTrue(third.start(), third.log())
         wait_for(lambda: "copy the file 'token' from one of them" in third.log(), third.log)
         for words in (("stat",), ("read", "app")):
@@ -263,6 +263,13 @@ class MissedRotation(Case):
             self.assertNotEqual(refused.returncode, 0)
             self.assertIn("token was rotated", refused.stderr)
         self.assertEqual(third.get("/livez").status, 200)
+        # A client that trusts both keys and begins with this node moves on to the others.
+        keys = ",".join(node.logctl("cluster", "key").strip() for node in (third, first))
+        login = f"lignum://ben:{key}@{third.endpoint},{first.endpoint}/{keys}"
+        read = subprocess.run([PROGRAMS / "logctl", "--timeout", "60s", "read", "app", "-o", "cat"],
+                              env={"LOGCTL_LOGIN": login}, capture_output=True, text=True,
+                              timeout=100, check=False)
+        self.assertEqual(read.stdout, "secret\n", read.stderr)
         third.stop()
         third.token.write_text(first.token.read_text())
         self.assertTrue(third.start(), third.log())
@@ -299,7 +306,8 @@ class IsolatedNode(Case):
         native = third.native(ben)
 
         def is_refused():
-            return b"access.max_staleness" in native.ask({2: 1000, RESOLVE: {1: "app"}})[0]
+            response, _ = native.ask({2: 1000, RESOLVE: {1: "app"}})
+            return b"access.max_staleness" in response
 
         for node in (first, second):
             node.process.send_signal(signal.SIGSTOP)
