@@ -8,10 +8,13 @@
 #include <memory>
 #include <new>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/query/query.h"
 #include "net/wire/budget.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
@@ -147,8 +150,20 @@ Answer reply_to_refusal(const ServiceContext& context, const Error& refusal) {
   return failure(expired ? Error(Errc::kNotLeader, refusal.message()) : refusal);
 }
 
+// A read keeps its compiled query while it waits. Internal requests were charged on the entry node.
+Result<void> charge_query(const ServiceContext& context, const Call& call) {
+  const wire::Request& request = call.request;
+  const std::string& text = (request.has_bulk() ? request.bulk().read() : request.read()).query();
+  if (!call.memory || !text.contains('~')) return {};
+  const net::Identity identity = identify(context.router, context.access, call.caller);
+  if (identity.kind == net::Identity::Kind::kInternal) return {};
+  return call.memory->grow(query::Query::memory_bound(text));
+}
+
 void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
   if (auto refused = refuse_by_rate(context, call)) return (*back)(*std::move(refused));
+  if (const auto charged = charge_query(context, call); !charged)
+    return (*back)(failure(charged.error()));
   std::optional<Caller> reader;
   if (call.request.has_read() || call.request.bulk().has_read()) reader = call.caller;
   try {
