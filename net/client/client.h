@@ -277,6 +277,9 @@ struct TailStart {
   std::uint64_t count = 0;  // kLast: this many records of the merged order (after the filter)
   Offset offset;            // kOffset: one shard only
   std::string cursor;       // kCursor: text from Tail::cursor()
+  // kTime: start early enough for every record whose own timestamp is at or after `time`, even if
+  // its writer's clock was ahead. Older records are returned too, unless the query excludes them.
+  bool by_event_time = false;
 };
 
 struct TailOptions {

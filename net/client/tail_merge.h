@@ -100,6 +100,8 @@ struct TailBounds {
   std::optional<TimeUs> last_append = std::nullopt;
   // Append time of the record at `at`, if it is known.
   std::optional<TimeUs> at_time = std::nullopt;
+  // The most that an event time has been ahead of its append time.
+  TimeUs event_lead = 0;
 };
 
 // Finds the last N records of several shards in their merged order. It searches back in windows of

@@ -138,6 +138,9 @@ class TailReader {
   [[nodiscard]] bool confirms_end(std::size_t shard) const;
   void on_offsets(std::uint64_t token, const CallResult& result, Moment now);
   void take_offsets(std::size_t shard, const wire::OffsetsReply& reply);
+  // Moves a start by event time back, so that it includes records whose timestamp was `lead` ahead
+  // of their append time. True if it moved.
+  bool allow_event_lead(TimeUs lead);
   void on_all_located(Moment now);
   void follow_up(Moment now);
   // If the merge waits for a shard without batches: requests the closed time of that shard.
@@ -172,6 +175,8 @@ class TailReader {
   [[nodiscard]] ReadRecord show(const Current& current, const RecordView& record);
 
   Options options_;
+  // Set if the tail starts by event time. The start in options_ is then an append time before it.
+  std::optional<TimeUs> event_since_;
   TailShard::Settings settings_;
   Phase phase_ = Phase::kStart;
   bool resolving_ = false;

@@ -34,6 +34,27 @@ ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range
       bytes_max_(std::min(kWindowBytesMax, memory.limit() / 8)),
       charge_(memory) {
   options_.follow = false;
+  must_probe_ = options_.start.by_event_time;
+}
+
+Result<Tail::Item> ReverseTail::extend_range(std::chrono::milliseconds wait) {
+  if (std::exchange(must_probe_, false)) {
+    TailOptions earlier = options_;
+    earlier.until = end_;
+    TRY_ASSIGN(opened, client_.tail(std::move(earlier)));
+    probe_ = std::move(opened);
+  }
+  TRY_ASSIGN(item, probe_->next(wait));
+  if (const auto* record = std::get_if<ReadRecord>(&item)) {
+    oldest_ = range_.since = record->append_time;
+    everything_read_ = false;
+  } else if (const auto* gap = std::get_if<Gap>(&item)) {
+    return take(*gap) ? item : Item(Idle{});
+  } else if (!std::holds_alternative<End>(item)) {
+    return item;
+  }
+  probe_.reset();
+  return End{};
 }
 
 Result<void> ReverseTail::open_window() {
@@ -101,6 +122,10 @@ Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
       shown_.emplace(std::move(records_.back()));
       records_.pop_back();
       return shown_->view(fields_);
+    }
+    if (!window_ && is_at_start() && (must_probe_ || probe_)) {
+      TRY_ASSIGN(item, extend_range(wait));
+      if (!std::holds_alternative<End>(item)) return item;
     }
     if (!window_) {
       if (is_at_start()) break;

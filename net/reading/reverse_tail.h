@@ -40,9 +40,10 @@ class ReverseTail final : public Tail {
     std::optional<Offset> from;
     std::optional<Offset> to;
   };
-  // `options`: what to read; start and follow are ignored. `oldest`: the time when the first stream
-  // was created. Older records are found, too. `memory` is charged for the records of a window,
-  // which take at most an eighth of its limit. The client and the meter outlive the tail.
+  // `options`: what to read; follow is ignored, and so is start unless it is by event time.
+  // `oldest`: the time when the first stream was created. Older records are found, too. `memory` is
+  // charged for the records of a window, which take at most an eighth of its limit. The client and
+  // the meter outlive the tail.
   ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
               net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
@@ -54,6 +55,9 @@ class ReverseTail final : public Tail {
  private:
   // Opens the next window backwards or, at first, a tail of the newest record.
   [[nodiscard]] Result<void> open_window();
+  // After the last window of a start by event time: looks for a matching record that was appended
+  // even earlier, and extends the range to it. Returns End when that is decided.
+  [[nodiscard]] Result<Item> extend_range(std::chrono::milliseconds wait);
   // There is nothing older to show.
   [[nodiscard]] bool is_at_start() const;
   // The window was read to its end, or has too many records.
@@ -65,7 +69,10 @@ class ReverseTail final : public Tail {
 
   Client& client_;
   TailOptions options_;
-  const Range range_;
+  Range range_;
+  // The start is by event time, and extend_range() has not run yet.
+  bool must_probe_ = false;
+  std::unique_ptr<Tail> probe_;
   TimeUs oldest_;
   // The window that is read, or was read last. It has no end until the newest record is known.
   TimeUs start_ = 0;

@@ -136,11 +136,6 @@ std::string since_text(TimeUs time) { return "_time:>=" + epoch_seconds_text(tim
 
 std::string until_text(TimeUs time) { return "_time:<" + epoch_seconds_text(time); }
 
-TimeUs first_append_of(TimeUs event) {
-  constexpr TimeUs kClockAheadMax = TimeUs{3600} * 1'000'000;
-  return std::max<TimeUs>(0, event - kClockAheadMax);
-}
-
 namespace json = boost::json;
 
 json::object json_stream(const StreamDescription& stream) {

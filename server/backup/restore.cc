@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -434,6 +435,9 @@ class Restore {
         shard.next = Offset(part.end.next());
         shard.chain = {.low = part.end.chain_low(), .high = part.end.chain_high()};
         shard.last_append = part.end.last_append_us();
+        for (const Part& each : std::views::values(parts)) {
+          shard.event_lead = std::max(shard.event_lead, each.end.event_lead_us());
+        }
         shard.first = part.section.first;
         shard.after = part.section.after;
         shard.successor = part.successor;

@@ -46,6 +46,7 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   end.set_start(shard->start.value());
   end.set_next(shard->next.value());
   end.set_last_append_us(shard->last_append);
+  end.set_event_lead_us(shard->event_lead);
   end.set_chain_low(shard->chain.low);
   end.set_chain_high(shard->chain.high);
 }

@@ -45,6 +45,8 @@ struct ShardBounds {
   std::optional<TimeUs> before_start = std::nullopt;
   // Set if they are those of a sealed section.
   std::optional<net::Section> successor = std::nullopt;
+  // As in Shard.
+  TimeUs event_lead = 0;
 
   // The closed time of the shard, given that of its group.
   [[nodiscard]] TimeUs closed_time(TimeUs of_group) const {

@@ -92,7 +92,10 @@ Error no_memory_for_read() {
 }  // namespace
 
 ShardBounds bounds_of(const Shard& shard) {
-  ShardBounds bounds{.start = shard.start, .next = shard.next, .successor = shard.successor};
+  ShardBounds bounds{.start = shard.start,
+                     .next = shard.next,
+                     .successor = shard.successor,
+                     .event_lead = shard.event_lead};
   if (shard.last_append != 0) bounds.last_append = shard.last_append;
   if (shard.before_first != 0 && shard.start == shard.first) {
     bounds.before_start = shard.before_first;

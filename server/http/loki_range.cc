@@ -56,11 +56,10 @@ TimeNs loki_timestamp(const ReadRecord& record) {
 Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
                                       const LokiRange& range) {
   TRY_ASSIGN(streams, loki_streams(client, query));
-  // Records with a time in the future are in the log already.
-  const TimeUs since = first_append_of(std::min(range.start, wall_time()));
-  TailOptions options{.streams = std::move(streams),
-                      .start = {.kind = TailStart::Kind::kTime, .time = since},
-                      .skip_gaps = true};
+  TailOptions options{
+      .streams = std::move(streams),
+      .start = {.kind = TailStart::Kind::kTime, .time = range.start, .by_event_time = true},
+      .skip_gaps = true};
   TRY_ASSIGN(wanted, query::Query::parse(query.query));
   wanted.apply_to(options);
   TRY(restrict_to(event_range_text(divide_up(range.start, 1000), divide_up(range.end, 1000)),

@@ -98,7 +98,7 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since, Reco
   if (!after.empty()) {
     start = {.kind = TailStart::Kind::kCursor, .cursor = std::move(after)};
   } else if (since) {
-    start = {.kind = TailStart::Kind::kTime, .time = first_append_of(*since)};
+    start = {.kind = TailStart::Kind::kTime, .time = *since};
   } else if (last && *last > 0) {
     start = {.kind = TailStart::Kind::kLast, .count = *last};
   } else if (last || (wish.options.follow && starts == 0)) {
@@ -148,10 +148,10 @@ Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by,
     return fail(Errc::kInvalidArgument, "query: " + valid.error().message());
   }
   if (by == TimeOf::kAppend) {
-    if (since && !resumes) options.start.time = *since;
     options.until = until;
   } else {
     if (!text.empty() && (since || until)) text = "(" + text + ")";
+    options.start.by_event_time = since && !resumes;
     if (since && !resumes) text += " " + since_text(*since);
     if (until) text += " " + until_text(*until);
   }

@@ -159,6 +159,7 @@ void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsRepl
   reply.set_now_us(now);
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
+  reply.set_event_lead_us(outcome.bounds.event_lead);
 }
 
 std::optional<query::Query> query_of(const wire::ReadRequest& wanted) {

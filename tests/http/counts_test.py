@@ -109,6 +109,21 @@ class Counts(unittest.TestCase):
         self.assertRegex(self.logctl("count", "days", "--by", "1w", zone="Europe/Berlin").stdout,
                          r"^Oct 20 00:00:00  49 .*\nOct 27 00:00:00  24 ")
 
+    def test_since_finds_records_whose_clock_was_far_ahead(self):
+        now = datetime.datetime.now(datetime.timezone.utc).replace(tzinfo=None, microsecond=0).isoformat()
+        self.fill("ahead", [json.dumps({"time": stamp(now, hours * 3600), "n": hours}) for hours in (9, 0, 14, 4)])
+        since = stamp(now, 5 * 3600)
+        for restart in (False, True):
+            if restart:
+                self.node.stop()
+                self.node.start("0")
+            for flags, wanted in (((), [9, 14]), (("--reverse",), [14, 9])):
+                lines = self.logctl("read", "ahead", "--since", since, "-o", "raw", *flags).stdout
+                self.assertEqual([row["n"] for row in objects(lines)], wanted, flags)
+            self.assertEqual(self.rows("ahead", "--since", since), [{"records": 2}])
+            for flags in ("", "&reverse=true"):
+                self.assertEqual(self.node.request(f"/v1/streams/ahead/records?since={since}{flags}").count("time\\"), 2)
+
     def test_logfmt_and_json_are_counted_together(self):
         self.fill("mixed", ["status=200 ms=12", 'ERROR msg="失败 status=1" status=503 ms=3000',
                             '{"status":503,"ms":1000}', "status=big ms=9007199254740993"])
