@@ -144,6 +144,10 @@ struct Core::State {
   bool damaged = false;
   // The host's disk is stuck (Core::stand_back).
   bool stands_back = false;
+  // This learner refused a vote because its log is newer. The candidate counts it as a voter, by a
+  // promotion that a later leader overwrote, and may be unable to win without it. So the learner
+  // campaigns until it loses or hears from a leader. If it wins, it commits its log and hands over.
+  bool blocks_election = false;
   // True if some log is known to contain the recovery of hard_state: this replica's own, or that of
   // a replica that it heard from since this core was created. Otherwise the recovery may have been
   // abandoned, and this replica tells nobody of it: the others would stop and wait for a recovery

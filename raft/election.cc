@@ -33,10 +33,11 @@ void Core::State::reset_election_timer() {
 
 // A replica may campaign if any configuration since its commit index has it as a voter. If an
 // uncommitted change removes the replica with the longest log, that replica may be needed to commit
-// the change (thesis 4.2.2); it then does not count its own vote. A replica that a recovery left
-// behind may not campaign.
+// the change (thesis 4.2.2); it then does not count its own vote. The same holds for a learner that
+// blocks an election. A replica that a recovery left behind may not campaign.
 bool Core::State::may_campaign() const {
-  return !damaged && !stands_back && !left_behind() && configs.is_voter_since(commit, self);
+  return !damaged && !stands_back && !left_behind() &&
+         (blocks_election || configs.is_voter_since(commit, self));
 }
 
 bool Core::State::hears_leader() const {
@@ -72,6 +73,7 @@ void Core::State::become_follower(Term term, std::optional<ReplicaId> leader) {
   // The vote is kept as long as the term.
   if (term > hard_state.term) save_vote(term, std::nullopt);
   role = Follower{.leader = leader};
+  blocks_election = false;
   if (led) send_snapshot.clear();
   if (!changed) return;
   if (led || leader.has_value()) reset_election_timer();
@@ -181,6 +183,7 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
   if (mutant(Mutant::kVoteByDurableLog)) {
     up_to_date = request.last >= LogId{.term = *log.term_at(log.durable()), .index = log.durable()};
   }
+  if (!up_to_date && membership().is_learner(self) && !hears_leader()) blocks_election = true;
   const RequestVoteReply reply{.term = hard_state.term,
                                .candidacy = request.term,
                                .kind = request.kind,
