@@ -61,7 +61,8 @@ TEST_F(Live, AClusterSurvivesEachKindOfFault) {
 }
 
 TEST_F(Live, LostRecordsAreFound) {
-  // Now and then the nodes notice what they have lost, and get it back from the third one.
+  // Now and then the nodes notice the damage. They then repair it from the third node, or halt
+  // their groups, which ends the run with code 4 before the check. Neither tests the checker.
   constexpr int kAttempts = 4;
   std::string output;
   for (int attempt = 0; attempt < kAttempts && !output.contains("lost: "); ++attempt) {
@@ -72,6 +73,10 @@ TEST_F(Live, LostRecordsAreFound) {
     if (output.contains("left out")) GTEST_SKIP() << "needs root and loop devices";
     const auto ending = run.wait();
     ASSERT_TRUE(ending) << output;
+    const bool halted =
+        read_file(folder.path() / "jepsen-live-1/node-1.log").contains(" is halted: ") ||
+        read_file(folder.path() / "jepsen-live-1/node-2.log").contains(" is halted: ");
+    if (halted && ending->exit_code == 4) continue;
     const int expected = output.contains("lost: ") ? 3 : 0;
     ASSERT_EQ(ending->exit_code, expected) << output << read_file(folder.path() / "errors");
   }
