@@ -27,6 +27,7 @@
 #include "net/rpc/lanes.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/budget.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -81,6 +82,7 @@ class App::Impl {
   bool stop();
   void watch_directory();
   void give_back_memory();
+  [[nodiscard]] const net::Budgets& budgets() const { return resources_->budgets(); }
   [[nodiscard]] std::uint16_t port() const { return server_->port(); }
   [[nodiscard]] const std::string& data_directory() const { return settings_.options.data; }
   [[nodiscard]] std::uint16_t http_port() const { return http_ ? http_->port() : 0; }
@@ -153,6 +155,7 @@ void App::watch_directory() { impl_->watch_directory(); }
 void App::give_back_memory() { impl_->give_back_memory(); }
 std::uint16_t App::port() const { return impl_->port(); }
 std::uint16_t App::http_port() const { return impl_->http_port(); }
+const net::Budgets& App::budgets() const { return impl_->budgets(); }
 void App::reload(const Result<Settings>& settings) { impl_->reload(settings); }
 
 void App::Impl::watch_directory() {

@@ -1,5 +1,7 @@
 #include "net/client/client_shell.h"
 
+#include <pthread.h>
+
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <boost/system/error_code.hpp>
@@ -113,7 +115,10 @@ void ClientShell::close() {
 
 Result<void> ClientShell::start() {
   if (!access_) return std::unexpected(access_.error());
-  thread_ = std::thread([this] { io_->run(); });
+  thread_ = std::thread([this] {
+    ::pthread_setname_np(::pthread_self(), "lignum-client");
+    io_->run();
+  });
   if (options_.connect_later) {
     // Nobody waits for it, but it finds the other nodes of the cluster.
     boost::asio::post(*io_, [this] {

@@ -60,6 +60,7 @@ class Budget::Pool {
   void take(Ledger& ledger, std::size_t units) REQUIRES(mutex) {
     ledger.held += units;
     held += units;
+    peak = std::max(peak, held);
   }
 
   // Returns units, and hands them to waiting grants. The caller runs the result without the lock.
@@ -95,6 +96,7 @@ class Budget::Pool {
   // The accounts that have waiting grants.
   std::vector<Ledger*> queued GUARDED_BY(mutex);
   std::size_t held GUARDED_BY(mutex) = 0;
+  std::size_t peak GUARDED_BY(mutex) = 0;
   // Also the last ticket.
   std::uint64_t waits GUARDED_BY(mutex) = 0;
   std::uint64_t refusals GUARDED_BY(mutex) = 0;
@@ -192,6 +194,12 @@ Budgets unlimited_budgets() {
           .follows = pool("live tail"),
           .searches = pool("search"),
           .connections = pool("connection")};
+}
+
+std::size_t Budget::take_peak() const {
+  Pool& pool = *pool_;
+  const MutexLock lock(pool.mutex);
+  return std::exchange(pool.peak, pool.held);
 }
 
 Grant::Grant() = default;

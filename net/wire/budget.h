@@ -98,6 +98,8 @@ class Budget {
   [[nodiscard]] std::size_t largest_grant() const;
   // Lists at most `accounts` accounts.
   [[nodiscard]] Usage usage(std::size_t accounts = 0) const;
+  // Returns the most units that were held at once since the previous call.
+  [[nodiscard]] std::size_t take_peak() const;
 
  private:
   friend class Grant;
