@@ -225,6 +225,9 @@ struct UserSettings {
   std::vector<AccessRule> rules;
   std::optional<std::uint64_t> write_rate;
   std::optional<std::uint64_t> read_rate;
+  // As in User.
+  std::optional<std::uint32_t> search_cpu;
+  std::optional<std::uint32_t> max_shards;
 };
 struct UsersAddOptions {
   std::string user;

@@ -60,6 +60,7 @@ lignum_library(lignum_query
     query/counting.cc
     query/json_text.cc
     query/logfmt.cc
+    query/match_guard.cc
     query/parser.cc
     query/phrase.cc
     query/prefilter.cc

@@ -101,6 +101,7 @@ lignum_library(lignum_service
     service/rates.cc
     service/read.cc
     service/rights.cc
+    service/search.cc
     service/sections.cc
     service/shards.cc
     service/streams.cc
@@ -181,6 +182,7 @@ lignum_library(lignum_http
     http/read_records.cc
     http/backend.cc
     http/push.cc
+    http/query_watch.cc
     http/readiness.cc
     http/request.cc
     http/routes.cc

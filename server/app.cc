@@ -125,6 +125,7 @@ class App::Impl {
   std::unique_ptr<WorkPool> background_pool_;
   std::unique_ptr<WorkPool> prepare_pool_;
   std::unique_ptr<WorkPool> idle_pool_;
+  std::unique_ptr<WorkPool> search_pool_;
   std::unique_ptr<net::Lanes> lanes_;
   std::unique_ptr<LanePorts> boot_ports_;
   std::unique_ptr<GroupHost> host_;
@@ -225,6 +226,8 @@ Result<void> App::Impl::open_groups() {
   background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   idle_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .idle = true});
+  search_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = resources_->budgets().searches.options().units});
   // One core is left to the flush workers and the kernel.
   lanes_ = std::make_unique<net::Lanes>(
       net::LanesOptions{.count = options.lanes == 0 ? cores - 1 : options.lanes});
@@ -233,6 +236,7 @@ Result<void> App::Impl::open_groups() {
                     .background = background_pool_.get(),
                     .prepare = prepare_pool_.get(),
                     .idle = idle_pool_.get(),
+                    .search = search_pool_.get(),
                     .flush_times = &latencies_.flush};
   boot_ports_ = std::make_unique<LanePorts>(lanes_->context(0), pools, clock_, logging_,
                                             [](const net::PeerMessage& /*message*/) {});
@@ -287,7 +291,8 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .facts = node_facts(),
                      .address_of = [this](NodeId node) { return links_->address_of(node); },
                      .access = access_policy(settings_.options),
-                     .budgets = resources_->budgets()});
+                     .budgets = resources_->budgets(),
+                     .thread_cpu_us = thread_cpu_us});
   front_ends_ = std::make_unique<FrontEnds>(
       FrontEnds::Parts{.node = *services_,
                        .logging = logging_,
@@ -392,7 +397,8 @@ Result<void> App::Impl::open_http() {
       .latencies = latencies_,
       .strangers = strangers_,
       .log = front_ends_->access_log(),
-      .host_names = names_of_node(settings_.options)});
+      .host_names = names_of_node(settings_.options),
+      .query_time = settings_.options.query_time});
   const auto started = http_->start();
   if (started) return {};
   http_.reset();
@@ -480,6 +486,7 @@ bool App::Impl::stop() {
   background_pool_.reset();
   prepare_pool_.reset();
   idle_pool_.reset();
+  search_pool_.reset();
   server_.reset();
   backups_.reset();
   links_.reset();

@@ -136,6 +136,7 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kToken:
     case Body::kHello:
     case Body::kPing:
+    case Body::kCancel:
     case Body::BODY_NOT_SET:
       return {.action = "connect", .changes = false};
   }
@@ -198,6 +199,7 @@ void ServiceHandler::handle(const net::RequestContext& context, wire::Request re
          .payload = std::move(payload),
          .caller = std::move(caller),
          .closed = context.closed,
+         .cancelled = context.cancelled,
          .memory = context.memory},
         [reply = std::move(reply)](Answer answer) mutable {
           reply(std::move(answer.response), std::move(answer.payload));

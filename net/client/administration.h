@@ -195,6 +195,10 @@ struct User {
   std::vector<AccessRule> rules;
   // Bytes per second on each node. 0: no limit.
   std::uint64_t write_rate = 0, read_rate = 0;
+  // CPU time for searches on each node, in percent of one core. 0: no limit.
+  std::uint32_t search_cpu = 0;
+  // Limit for the shards of the streams that the user has created. Empty: 10,000.
+  std::optional<std::uint32_t> max_shards = {};
   struct Key {
     std::uint32_t number = 0;
     TimeUs created = 0;

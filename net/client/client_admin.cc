@@ -410,6 +410,8 @@ wire::User encode_user(const User& user) {
   }
   out.set_write_rate(user.write_rate);
   out.set_read_rate(user.read_rate);
+  out.set_search_cpu(user.search_cpu);
+  if (user.max_shards) out.set_max_shards(*user.max_shards);
   return out;
 }
 
@@ -418,6 +420,8 @@ User decode_user(const wire::User& user) {
            .rules = {},
            .write_rate = user.write_rate(),
            .read_rate = user.read_rate(),
+           .search_cpu = user.search_cpu(),
+           .max_shards = user.has_max_shards() ? std::optional(user.max_shards()) : std::nullopt,
            .keys = {}};
   for (const wire::Rule& rule : user.rules()) out.rules.emplace_back(rule.right(), rule.names());
   for (const wire::UserKey& key : user.keys()) {

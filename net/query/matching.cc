@@ -24,6 +24,7 @@
 #include "net/query/json_text.h"
 #include "net/query/labels.h"
 #include "net/query/logfmt.h"
+#include "net/query/match_guard.h"
 #include "net/records/text_line.h"
 #include "raft/base/payload.h"
 #include "storage/format/level.h"
@@ -124,6 +125,7 @@ class Evaluation {
   explicit Evaluation(const ReadRecord& record) : record_(record) {}
 
   bool holds(const Node& node) {
+    if (!may_continue(record_.value.size() + record_.fields.size())) return false;
     const auto child_holds = [this](const Node& child) { return holds(child); };
     switch (node.kind) {
       case Node::Kind::kAll:
@@ -221,6 +223,7 @@ class Evaluation {
   // nothing about the host that wrote it.
   bool any_pair(const std::function<bool(const LogfmtPair&)>& accept) {
     return any_logfmt_pair(characters(record_.value), [&](const LogfmtPair& pair) {
+      if (!may_continue(record_.fields.size())) return true;
       return std::ranges::find(record_.fields, pair.name, &FieldView::name) ==
                  record_.fields.end() &&
              accept(pair);
@@ -249,6 +252,7 @@ class Evaluation {
     const char opening = text.empty() ? '\0' : text.front();
     // An object itself is compared as the text that it is.
     if (opening != '[' && (opening != '{' || path.empty())) return false;
+    if (!may_continue(text.size() + record_.fields.size())) return false;
     const json::value& value = parsed(text);
     return !value.is_null() && holds_below(value, path, judge);
   }

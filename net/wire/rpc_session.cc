@@ -11,6 +11,7 @@
 #include "net/proto/client.pb.h"
 #include "net/tls/login.h"
 #include "net/wire/moment.h"
+#include "net/wire/searches.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_account.h"
@@ -61,8 +62,21 @@ RpcSession::RpcSession(Shared& shared, const ConnectionFacts& facts,
       session_(shared.options, [box = replies_] { box->put({.wakes_only = true}); }) {}
 
 RpcSession::~RpcSession() {
-  replies_->close();
+  RpcSession::close();
   if (without_login_) --*without_login_;
+}
+
+void RpcSession::close() {
+  replies_->close();
+  for (const auto& [id, cancelled] : searches_) *cancelled = true;
+}
+
+void RpcSession::cancel(const wire::Request& request) {
+  const auto search = searches_.find(request.cancel().id());
+  if (search != searches_.end()) *search->second = true;
+  wire::Response response;
+  response.mutable_cancel();
+  PendingReply(replies_, request.id())(std::move(response), {});
 }
 
 bool RpcSession::advance() {
@@ -105,6 +119,7 @@ bool RpcSession::on_tick(Moment now) {
 }
 
 void RpcSession::answer(PostedReply answer) {
+  searches_.erase(answer.id);
   if (session_.handshaken()) {
     session_.reply(answer.id, std::move(answer.response), std::move(answer.payload),
                    std::move(answer.memory));
@@ -139,6 +154,11 @@ void RpcSession::dispatch(ServerSession::Incoming incoming) {
   if (incoming.request.has_hello()) return greet(incoming.request.hello(), incoming.request.id());
   shared_.requests.fetch_add(1, std::memory_order_relaxed);
   const std::uint64_t id = incoming.request.id();
+  if (incoming.request.has_cancel()) return cancel(incoming.request);
+  context_.cancelled = nullptr;
+  if (is_search(incoming.request)) {
+    context_.cancelled = searches_[id] = std::make_shared<std::atomic<bool>>(false);
+  }
   context_.memory = incoming.memory;
   shared_.handler.handle(context_, std::move(incoming.request), std::move(incoming.payload),
                          PendingReply(replies_, id, std::move(incoming.memory)));

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <span>
 #include <string>
@@ -127,6 +128,9 @@ struct RequestContext {
   std::shared_ptr<const std::atomic<bool>> closed;
   // The request's grant, which may be grown for the reply until that is sent. Null for a hello.
   std::shared_ptr<Grant> memory{};
+  // Of a search; null for other requests. Becomes true when the client cancels it or the connection
+  // closes.
+  std::shared_ptr<const std::atomic<bool>> cancelled{};
 };
 
 // Sends the reply to one request. Called at most once, from any thread. If it is destroyed without
@@ -196,7 +200,7 @@ class RpcSession final : public Session {
     return !session_.handshaken() || session_.charge_buffers(bytes);
   }
   [[nodiscard]] bool broken() const override { return session_.broken().has_value(); }
-  void close() override { replies_->close(); }
+  void close() override;
 
  private:
   // Number of requests that are passed on before replies are collected.
@@ -205,6 +209,7 @@ class RpcSession final : public Session {
   void greet(const wire::HelloRequest& hello, std::uint64_t id);
   void dispatch(ServerSession::Incoming incoming);
   void answer(PostedReply answer);
+  void cancel(const wire::Request& request);
 
   Shared& shared_;
   RequestContext context_;
@@ -215,6 +220,8 @@ class RpcSession final : public Session {
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;
   std::shared_ptr<ReplyBox> replies_;
   ServerSession session_;
+  // The flags of the outstanding searches, by request id.
+  std::map<std::uint64_t, std::shared_ptr<std::atomic<bool>>> searches_;
 };
 
 }  // namespace lignum::net

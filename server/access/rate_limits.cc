@@ -19,7 +19,7 @@ constexpr double kSecond = 1e6;
 RateLimits::Bucket& RateLimits::refill(std::string_view user, Flow flow, std::uint64_t rate,
                                        std::int64_t now_us) {
   const auto full = static_cast<double>(rate);
-  auto& buckets = flow == Flow::kWrite ? writes_ : reads_;
+  auto& buckets = buckets_[flow];
   auto found = buckets.find(user);
   if (found == buckets.end()) {
     if (buckets.size() >= kBucketsMax) buckets.clear();

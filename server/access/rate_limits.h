@@ -17,7 +17,8 @@ namespace lignum::server {
 // delayed or refused; otherwise later batches would overtake an earlier one. Thread-safe.
 class RateLimits {
  public:
-  enum class Flow : std::uint8_t { kWrite, kRead };
+  // The last two do not count bytes, but microseconds of CPU time and producer ids.
+  enum class Flow : std::uint8_t { kWrite, kRead, kSearchCpu, kProducerIds };
 
   // Returns the µs after which the user may go on. Takes `bytes` out of the bucket only if that is
   // at most `patience_us`. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
@@ -40,8 +41,7 @@ class RateLimits {
                                std::int64_t now_us) REQUIRES(mutex_);
 
   Mutex mutex_;
-  std::map<std::string, Bucket, std::less<>> writes_ GUARDED_BY(mutex_);
-  std::map<std::string, Bucket, std::less<>> reads_ GUARDED_BY(mutex_);
+  std::map<Flow, std::map<std::string, Bucket, std::less<>>> buckets_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

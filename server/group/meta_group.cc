@@ -424,7 +424,8 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       .retention_ms = request.retention_ms.value_or(defaults_.retention_ms),
       .retention_bytes = request.retention_bytes.value_or(defaults_.retention_bytes),
       .pick = pick_id(),
-      .config = request.config};
+      .config = request.config,
+      .creator = request.creator};
   const bool exists = state_->table()->find(command.name) != nullptr;
   // Names that older versions allowed stay valid.
   if (const auto valid = check_new_stream_name(command.name);

@@ -53,6 +53,8 @@ struct CreateStreamRequest {
   bool internal = false;
   // Topic settings. They take precedence over the retention above.
   ConfigChanges config{};
+  // As in net::StreamRoute.
+  std::string creator{};
 };
 
 // Absent settings stay unchanged.

@@ -27,6 +27,8 @@
 
 namespace lignum::server {
 
+class SearchStep;
+
 // What was appended to the data groups of this node since its process started. Any thread.
 //
 // The groups share it, so it never falls: a replica that moves away does not take its part along.
@@ -122,7 +124,7 @@ struct ReadRequest {
   std::int64_t deadline_monotonic_us = 0;
   std::uint32_t level_mask = kLevelMaskAll;
   // Leaves out the batches that it does not want. May be null.
-  std::shared_ptr<storage::BatchJudge> judge = {};
+  std::shared_ptr<SearchStep> search = {};
   // Also replies once the group's closed time has reached this.
   std::optional<TimeUs> close;
   // The reply contains everything that was appended before the request, on any node. kTimeout if no

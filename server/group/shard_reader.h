@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <unordered_map>
@@ -83,7 +84,7 @@ class ShardReader {
   void on_restored();
   // Replies to parked reads whose deadline has passed. Returns when to call it next.
   std::optional<std::int64_t> on_timer(const Now& now);
-  // Replies to all parked reads.
+  // Replies to all parked reads and waiting searches.
   void stop();
   [[nodiscard]] std::size_t parked() const { return parked_count_; }
 
@@ -99,6 +100,10 @@ class ShardReader {
   [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
   void park(const ReadRequest& request, Reply<ReadOutcome> reply);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  // Like fetch(), for a request with a search. It first waits for a slot in the search pool.
+  void search(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  // The search with this key in queued_searches_ has got its slot.
+  void resume_search(std::uint64_t ticket);
   // The result of a read or a search.
   struct Fetched {
     Result<std::vector<Entry>> entries;
@@ -133,6 +138,9 @@ class ShardReader {
   BoundsOf bounds_of_;
   std::unordered_map<ShardKey, std::vector<Parked>> parked_;
   std::size_t parked_count_ = 0;
+  // Searches that wait for the search pool. The limits of the connections bound their number.
+  std::map<std::uint64_t, Parked> queued_searches_;
+  std::uint64_t next_search_ticket_ = 0;
   // Lower bounds for all parked reads. Recomputed when reached.
   std::int64_t earliest_deadline_ = 0;
   std::optional<TimeUs> lowest_close_;

@@ -24,6 +24,7 @@
 #include "server/http/exchange.h"
 #include "server/http/gate.h"
 #include "server/http/http_door.h"
+#include "server/http/query_watch.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
@@ -205,7 +206,8 @@ class HttpService::Impl final : public Application {
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
                                                 .limit = pool.largest_grant()});
     const auto deadline = std::chrono::steady_clock::now() + kMemoryWaitMax;
-    UserClient client(clients_.now(), gate_, exchange.caller(), memory);
+    QueryWatch watch(parts_.node, exchange, parts_.query_time);
+    UserClient client(clients_.now(), gate_, exchange.caller(), memory, watch);
     http::serve(
         {.client = client,
          .streams = streams_,

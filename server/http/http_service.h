@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -31,6 +32,8 @@ class HttpService {
     AccessLog& log;
     // The names of this node; see Gate.
     std::vector<std::string> host_names;
+    // The setting limits.query_time; see QueryWatch.
+    std::chrono::milliseconds query_time;
   };
 
   explicit HttpService(Parts parts);

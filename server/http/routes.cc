@@ -109,6 +109,13 @@ Result<Reply> show_ready(const Request& request, const Readiness& readiness, boo
   return readiness.report(logged_in ? detail : Detail::kNone, Readiness::Clock::now());
 }
 
+Replied run_handler(const Route& route, const Backend& backend, Exchange& exchange) {
+  Replied replied = route.handler(backend, exchange);
+  // A reply that was computed after an interruption would be wrong.
+  if (replied && *replied && (*replied)->status == 200) TRY(backend.client.watch().status());
+  return replied;
+}
+
 Replied handle(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY_ASSIGN(tenants, tenant_condition(request));
@@ -117,7 +124,7 @@ Replied handle(const Backend& backend, Exchange& exchange) {
   std::string allowed;
   for (const Route& each : kRoutes) {
     if (!matches(each.path, request.path)) continue;
-    if (each.method == method) return each.handler(backend, exchange);
+    if (each.method == method) return run_handler(each, backend, exchange);
     allowed += (allowed.empty() ? "" : ", ") + std::string(each.method);
   }
   if (allowed.empty()) {

@@ -5,12 +5,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <future>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/client/asking_client.h"
@@ -26,6 +28,7 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/http/gate.h"
+#include "server/http/query_watch.h"
 #include "server/service/rights.h"
 
 namespace lignum::server::http {
@@ -53,15 +56,22 @@ class TailCharge {
 };
 
 // The nodes check the rights of the user for each read, but do not see with which key it came.
+//
+// It also applies the filter. The client's tail would do that under a lock that the client's thread
+// needs, so a slow pattern would hold up the requests of all users.
 class UserTail final : public Tail {
  public:
-  UserTail(std::unique_ptr<Tail> tail, const Gate& gate, const Caller& caller,
-           std::shared_ptr<TailCharge> charge, net::MemoryCharge& listing)
+  using Filter = std::function<bool(const ReadRecord&)>;
+
+  UserTail(std::unique_ptr<Tail> tail, Filter filter, const Gate& gate, const Caller& caller,
+           std::shared_ptr<TailCharge> charge, net::MemoryCharge& listing, QueryWatch& watch)
       : tail_(std::move(tail)),
+        filter_(std::move(filter)),
         gate_(gate),
         caller_(caller),
         charge_(std::move(charge)),
-        listing_(listing) {}
+        listing_(listing),
+        watch_(watch) {}
   ~UserTail() override { charge_->detach(); }
   UserTail(const UserTail&) = delete;
   UserTail& operator=(const UserTail&) = delete;
@@ -76,7 +86,16 @@ class UserTail final : public Tail {
       listing_.clear();
       listing_.meter().trim();
     }
-    return tail_->next(wait);
+    for (auto left = wait;;) {
+      TRY(watch_.poll());
+      auto item = tail_->next(left);
+      const auto* const record = item && filter_ ? std::get_if<ReadRecord>(&*item) : nullptr;
+      const bool wanted = record == nullptr || filter_(*record);
+      TRY(watch_.status());
+      if (wanted) return item;
+      const auto waited = std::chrono::steady_clock::now() - now;
+      left = wait - std::min(wait, std::chrono::floor<std::chrono::milliseconds>(waited));
+    }
   }
   [[nodiscard]] std::string cursor() const override { return tail_->cursor(); }
   [[nodiscard]] std::string short_cursor() const override { return tail_->short_cursor(); }
@@ -84,10 +103,12 @@ class UserTail final : public Tail {
 
  private:
   const std::unique_ptr<Tail> tail_;
+  const Filter filter_;
   const Gate& gate_;
   const Caller& caller_;
   const std::shared_ptr<TailCharge> charge_;
   net::MemoryCharge& listing_;
+  QueryWatch& watch_;
   std::chrono::steady_clock::time_point check_at_;
 };
 
@@ -163,8 +184,12 @@ Result<std::unique_ptr<Tail>> UserClient::tail(TailOptions options) {
                                        options.streams.size() * kStreamBufferBytes});
   auto charge = std::make_shared<TailCharge>(listing_.meter());
   options.on_memory = [charge](std::size_t bytes) { return charge->set(bytes); };
-  auto tail = shell_->tail_for(user_, std::move(options));
-  if (tail) return std::make_unique<UserTail>(*std::move(tail), gate_, caller_, charge, listing_);
+  UserTail::Filter filter = std::exchange(options.filter, nullptr);
+  auto tail = shell_->tail_for(user_, std::move(options), watch_.account());
+  if (tail) {
+    return std::make_unique<UserTail>(*std::move(tail), std::move(filter), gate_, caller_, charge,
+                                      listing_, watch_);
+  }
   charge->detach();
   return tail;
 }

@@ -350,7 +350,10 @@ Checked<void> check_consumers(const Exchange& exchange, const std::string& name)
 void serve(Job<JoinGroup>& job) {
   JoinGroup& request = job.request;
   const Caller& caller = job.link().caller;
-  JoinWish wish{.member = {}, .protocol_type = request.protocol_type, .closed = job.link().closed};
+  JoinWish wish{.member = {},
+                .protocol_type = request.protocol_type,
+                .closed = job.link().closed,
+                .user = acting_user_name(*job.router().users(), caller)};
   schema::ConsumerMember& member = wish.member;
   member.set_id(request.member);
   if (const auto instance = instance_in(request)) member.set_instance(*instance);
@@ -457,9 +460,11 @@ void serve(Job<OffsetCommit>& job) {
                                        .leader_epoch = sent.leader_epoch};
                    }
                  });
+  Claim claim = claim_in(job.request);
+  claim.user = acting_user_name(*job.router().users(), job.link().caller);
   with_coordinator<void>(
       job, job.request.group,
-      [claim = claim_in(job.request), offsets = std::move(offsets)](
+      [claim = std::move(claim), offsets = std::move(offsets)](
           Coordinator& coordinator, const ConsumerKey& key, Tell<void> tell) {
         coordinator.commit(key, claim, offsets, std::move(tell));
       },

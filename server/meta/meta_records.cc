@@ -95,6 +95,7 @@ std::string stream_record(const net::StreamRoute& stream) {
   record.set_retention_ms(stream.retention_ms);
   record.set_retention_bytes(stream.retention_bytes);
   record.set_created_us(stream.created);
+  record.set_creator(stream.creator);
   encode_moved(stream, record);
   encode_config(stream.config, *record.mutable_config());
   return record.SerializeAsString();
@@ -132,6 +133,7 @@ Payload encode_create_stream(const CreateStreamCommand& command) {
   body.set_retention_ms(command.retention_ms);
   body.set_retention_bytes(command.retention_bytes);
   body.set_pick(command.pick);
+  body.set_creator(command.creator);
   encode_config(command.config, *body.mutable_config());
   return payload_of(out);
 }
@@ -232,7 +234,9 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kBalanceOff:
       return net::kMovesCommandVersion;
     case schema::MetaCommand::kCreateStream:
-      return parsed.create_stream().config().empty() ? 0 : net::kConfigCommandVersion;
+      return parsed.create_stream().config().empty() && parsed.create_stream().creator().empty()
+                 ? 0
+                 : net::kConfigCommandVersion;
     case schema::MetaCommand::kChangeStream:
       return parsed.change_stream().config().empty() ? 0 : net::kConfigCommandVersion;
     case schema::MetaCommand::kInitCluster:
@@ -387,12 +391,14 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
                           .shards = {},
                           .retention_ms = record.retention_ms(),
                           .retention_bytes = record.retention_bytes(),
-                          .created = record.created_us()};
+                          .created = record.created_us(),
+                          .creator = record.creator()};
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
   for (const schema::ConfigRecord& entry : record.config()) {
     stream.config.emplace(entry.name(), entry.value());
   }
   TRY(decode_moved(record, stream));
+  shards_by_creator_[stream.creator] += stream.shards.size();
   streams_.emplace(id, std::move(stream));
   table_ = nullptr;
   return {};

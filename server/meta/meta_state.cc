@@ -202,15 +202,36 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs
     return Error(Errc::kInvalidArgument,
                  fmt::format("stream limit reached ({} streams); delete some", streams_.size()));
   }
+  if (auto checked = check_shard_quota(command.creator(), command.shards()); !checked) {
+    return checked.error();
+  }
   const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
   next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);
   wanted->id = id;
   wanted->shards = place_stream(id, command.shards(), data_groups_);
   wanted->created = now;
+  wanted->creator = command.creator();
+  shards_by_creator_[command.creator()] += command.shards();
   streams_.emplace(id, *std::move(wanted));
   by_name_.emplace(command.name(), id);
   catalogue_changed(id);
   return StreamCreated{.id = id};
+}
+
+Result<void> MetaState::check_shard_quota(const std::string& creator, std::uint32_t shards) const {
+  const auto users = users_.table();
+  const auto user = users->find(creator);
+  if (user == users->end() || user->second.may(Right::kAdmin, {})) return {};
+  const auto found = shards_by_creator_.find(creator);
+  const std::uint64_t held = found == shards_by_creator_.end() ? 0 : found->second;
+  const std::uint32_t limit = user->second.max_shards.value_or(kDefaultMaxShards);
+  if (held + shards <= limit) return {};
+  // Not kOverloaded, for the same reason as at the stream limit.
+  return fail(Errc::kInvalidArgument,
+              fmt::format("user '{}' has created {} of at most {} shards, and the stream needs {}; "
+                          "delete streams, or raise the limit with: logctl users set {} "
+                          "--max-shards N",
+                          creator, held, limit, shards, creator));
 }
 
 MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
@@ -235,6 +256,9 @@ MetaOutcome MetaState::delete_stream(const std::string& name) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
   }
   const StreamId id = stream->id;
+  std::uint64_t& held = shards_by_creator_.at(stream->creator);
+  held -= stream->shards.size();
+  if (held == 0) shards_by_creator_.erase(stream->creator);
   by_name_.erase(name);
   streams_.erase(id);
   catalogue_changed(id);

@@ -75,6 +75,8 @@ struct CreateStreamCommand {
   // A random number that selects one of the reserved ids for the stream.
   std::uint64_t pick = 0;
   ConfigChanges config{};
+  // As in net::StreamRoute.
+  std::string creator{};
 };
 
 // Settings that are absent stay as they are.
@@ -174,6 +176,9 @@ class MetaState final : public StateMachine {
   [[nodiscard]] MetaOutcome carry_out(const schema::MetaCommand& command, TimeUs now);
   [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
   [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, TimeUs now);
+  // kInvalidArgument if `shards` more would exceed the --max-shards of the user `creator`.
+  [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,
+                                               std::uint32_t shards) const;
   [[nodiscard]] MetaOutcome change_stream(const schema::ChangeStream& command);
   [[nodiscard]] MetaOutcome delete_stream(const std::string& name);
   [[nodiscard]] MetaOutcome allocate_producers(std::uint32_t count);
@@ -205,6 +210,8 @@ class MetaState final : public StateMachine {
   std::uint64_t recovery_ = 0;
   std::map<StreamId, net::StreamRoute> streams_;
   std::map<std::string, StreamId, std::less<>> by_name_;
+  // The number of shards in streams_, by their creator. Without entries of 0.
+  std::map<std::string, std::uint64_t> shards_by_creator_;
   UserBook users_;
   MoveBook moves_;
 

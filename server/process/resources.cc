@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <sys/types.h>
 #include <unistd.h>
+#include <ctime>
 
 #include <algorithm>
 #include <array>
@@ -54,6 +55,13 @@ std::int64_t process_cpu_us() {
   constexpr std::int64_t kSecond = 1'000'000;
   return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * kSecond + usage.ru_utime.tv_usec +
          usage.ru_stime.tv_usec;
+}
+
+std::int64_t thread_cpu_us() {
+  timespec time{};
+  // NOLINTNEXTLINE(misc-include-cleaner): POSIX declares both in <time.h>
+  if (::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time) != 0) return 0;
+  return std::int64_t{time.tv_sec} * 1'000'000 + time.tv_nsec / 1000;
 }
 
 std::string user_name() {

@@ -24,6 +24,8 @@ namespace lignum::server {
 [[nodiscard]] std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path);
 // User and system time since the start of the process, in microseconds.
 [[nodiscard]] std::int64_t process_cpu_us();
+// The same for the calling thread.
+[[nodiscard]] std::int64_t thread_cpu_us();
 
 // The user that the process runs as: its name, or its number if it has none.
 [[nodiscard]] std::string user_name();

@@ -26,6 +26,8 @@
 
 namespace lignum::server {
 
+class Search;
+
 // The reply: the header, and the pieces of the payload in order.
 struct Answer {
   wire::Response response;
@@ -44,6 +46,8 @@ struct Call {
   Caller caller{};
   // Becomes true when the connection closes: nobody waits for the answer any more. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
+  // Of a search: becomes true when its client cancels it or has left. May be null.
+  std::shared_ptr<const std::atomic<bool>> cancelled{};
   // The Kafka front end has made it, and has held the caller to its rates. An append then follows
   // Kafka's rules for forgotten producers and for records without a time.
   bool from_kafka = false;
@@ -55,6 +59,8 @@ struct Call {
   net::Account account{};
   // The grant that a read grows for its reply, before it responds. Null: not charged.
   std::shared_ptr<net::Grant> memory{};
+  // Set for a search before it is passed to the read services (search.h).
+  std::shared_ptr<Search> search{};
 };
 
 // Time limit of requests without a deadline.

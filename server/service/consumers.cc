@@ -260,13 +260,15 @@ void ask_coordinator(const ServiceContext& context, const Call& call, Router::Ta
            VisibleNames{
                .group = visible_streams(context.router, context.access, call.caller, Right::kGroup),
                .stream = visible_streams(context.router, context.access, call.caller)},
-       table = std::move(table), back](DataGroup& group) {
+       user = acting_user_name(*context.router.users(), call.caller), table = std::move(table),
+       back](DataGroup& group) {
         const auto tell = [&group, back](Decision<void> decision) {
           (*back)(reply_to_decision(decision, group));
         };
         Coordinator& coordinator = group.coordinator();
         if (request.has_forget()) return coordinator.forget(key, tell);
-        if (request.has_set_offsets()) return coordinator.commit(key, {}, offsets, tell);
+        if (request.has_set_offsets())
+          return coordinator.commit(key, {.user = user}, offsets, tell);
         coordinator.when_current([&coordinator, key, after = request.list().after(), visible, table,
                                   tell, back](Decision<void> current) {
           if (!current) return tell(current);

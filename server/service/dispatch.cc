@@ -24,6 +24,7 @@
 #include "server/service/node.h"
 #include "server/service/rates.h"
 #include "server/service/rights.h"
+#include "server/service/search.h"
 #include "server/service/sections.h"
 #include "server/service/services.h"
 
@@ -34,6 +35,7 @@ namespace {
 void serve(const ServiceContext& context, Call call, Respond respond) {
   if (is_for_another_node(context, call))
     return forward_request(context, std::move(call), std::move(respond));
+  call.search = Search::of(context, call);
   const Router& router = context.router;
   using Body = wire::Request::BodyCase;
   switch (call.request.body_case()) {
@@ -90,6 +92,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     // The session answers these.
     case Body::kHello:
     case Body::kPing:
+    case Body::kCancel:
     // Only older versions told the token.
     case Body::kToken:
     case Body::BODY_NOT_SET:
@@ -172,6 +175,7 @@ Result<void> charge_query(const Call& call) {
 
 void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
   if (auto refused = refuse_by_rate(context, call)) return (*back)(*std::move(refused));
+  if (auto refused = refuse_by_quota(context, call)) return (*back)(*std::move(refused));
   if (const auto charged = charge_query(context, call); !charged)
     return (*back)(failure(charged.error()));
   if (const auto charged = charge_query(call); !charged) return (*back)(failure(charged.error()));

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 
 #include "raft/base/payload.h"
 #include "server/access/caller.h"
@@ -35,5 +36,19 @@ void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimit
 // Counts the records in the reply to a read.
 void charge_read(const ServiceContext& context, const Caller& caller,
                  std::span<const Payload> records);
+
+// Returns the name of the account that pays for a search: Request.account if a node has sent it,
+// else the caller's own.
+[[nodiscard]] std::string search_account(const ServiceContext& context, const Call& call);
+
+// Counts `cpu_us` of CPU time against the --search-cpu of the user `account`, if there is one.
+// Returns 0, or the µs after which that user may search again.
+std::int64_t charge_search_cpu(const ServiceContext& context, const std::string& account,
+                               std::int64_t cpu_us);
+
+// Returns the refusal of a search whose user is above its --search-cpu, or of a request for a
+// producer id whose user has taken too many.
+[[nodiscard]] std::optional<Answer> refuse_by_quota(const ServiceContext& context,
+                                                    const Call& call);
 
 }  // namespace lignum::server

@@ -145,6 +145,7 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
   switch (request.body_case()) {
     case Body::kHello:
     case Body::kPing:
+    case Body::kCancel:
     case Body::BODY_NOT_SET:
       return Need{};
     case Body::kRouting:

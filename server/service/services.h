@@ -30,8 +30,8 @@ void serve_append(const ServiceContext& context, Call call, Respond respond);
 // offset. These and serve_trim() ask this node's replica of `group`; sections.h finds the sections.
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                std::int64_t deadline_monotonic_us, const std::shared_ptr<net::Grant>& memory,
-                Respond respond);
+                const std::shared_ptr<Search>& search, std::int64_t deadline_monotonic_us,
+                const std::shared_ptr<net::Grant>& memory, Respond respond);
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
                    std::int64_t deadline_monotonic_us, Respond respond);
 

@@ -81,7 +81,8 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
   const wire::CreateStreamRequest& wanted = call.request.create_stream();
   CreateStreamRequest request{.name = wanted.name(),
                               .deadline_monotonic_us = call.deadline_monotonic_us,
-                              .config = decode_config(wanted.config())};
+                              .config = decode_config(wanted.config()),
+                              .creator = acting_user_name(*router.users(), call.caller)};
   if (wanted.has_shards()) request.shards = wanted.shards();
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();

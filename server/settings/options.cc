@@ -166,6 +166,10 @@ Result<milliseconds> parse_max_staleness(std::string_view text) {
   return invalid(fmt::format("'{}' is not between 3s and 365d, or off", text));
 }
 
+Result<milliseconds> parse_query_time(std::string_view text) {
+  return at_least(parse_period(text), milliseconds(1), "no query could finish; write 2m or 1h");
+}
+
 Result<milliseconds> parse_retention(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1),
                   "a retention of 0 would keep nothing; write forever for no limit");
@@ -265,6 +269,8 @@ const std::vector<Setting>& settings_table() {
        "connections served at once (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
        "memory of the whole process (64MiB or more; auto: depends on the container)"},
+      {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
+       "time limit of HTTP queries that collect their result, such as counts and LogQL"},
   };
   // NOLINTEND(modernize-use-designated-initializers)
   return kSettings;

@@ -89,6 +89,8 @@ struct Options {
   // Memory limit of the whole process. Empty: depends on the machine or its container
   // (resources.h).
   std::optional<std::uint64_t> memory_max;
+  // Time limit of an HTTP query until its reply begins.
+  std::chrono::milliseconds query_time = std::chrono::minutes(2);
 };
 
 // The source of a value: "default", "/etc/lignum/logd.toml:3", "LOGD_LISTEN", "--listen".

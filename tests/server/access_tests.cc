@@ -85,6 +85,7 @@ std::set<Body> kinds_of_requests() {
 const std::map<Body, Kind>& kinds() {
   static const std::map<Body, Kind> kKinds = {
       {Body::kHello, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_hello(); })},
+      {Body::kCancel, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_cancel(); })},
       {Body::kPing, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_ping(); })},
       {Body::kRouting, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_routing(); })},
       {Body::kCluster, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_cluster(); })},

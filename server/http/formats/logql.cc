@@ -15,6 +15,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/query.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -405,7 +406,10 @@ double BinaryOperation::apply(double left, double right) const {
 }
 
 bool LokiQuery::run_stages(LokiRow& row) const {
-  return std::ranges::all_of(stages, [&row](const auto& stage) { return stage(row); });
+  return std::ranges::all_of(stages, [&row](const auto& stage) {
+    // The result of a stage that was interrupted is arbitrary.
+    return stage(row) && query::may_continue(row.line.size());
+  });
 }
 
 Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {

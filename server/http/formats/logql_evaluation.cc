@@ -21,6 +21,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_metric.h"
@@ -96,7 +97,8 @@ Result<SeriesLabels> replaced(const LabelReplacement& rule, SeriesLabels labels,
   const re2::RE2& pattern = *rule.pattern;
   std::vector<re2::StringPiece> groups(static_cast<std::size_t>(pattern.NumberOfCapturingGroups()) +
                                        1);
-  if (!pattern.Match(source, 0, source.size(), re2::RE2::ANCHOR_BOTH, groups.data(),
+  if (!query::may_capture(pattern, source.size()) ||
+      !pattern.Match(source, 0, source.size(), re2::RE2::ANCHOR_BOTH, groups.data(),
                      static_cast<int>(groups.size()))) {
     return labels;
   }

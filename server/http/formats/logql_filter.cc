@@ -20,6 +20,7 @@
 
 #include "net/query/condition.h"
 #include "net/query/labels.h"
+#include "net/query/match_guard.h"
 #include "net/query/query.h"
 #include "net/query/unicode.h"
 #include "net/records/level_words.h"
@@ -41,10 +42,10 @@ using Kind = LabelFilter::Kind;
 re2::StringPiece piece(std::string_view text) { return {text.data(), text.size()}; }
 
 // As in Go and on the nodes, a dot also matches bytes that are not UTF-8.
-bool has_match(const re2::RE2& regex, std::string_view text, re2::RE2::Anchor anchor) {
+bool has_match(const re2::RE2& regex, std::string_view text, query::RegexScope scope) {
   std::string buffer;
   text = query::with_valid_utf8(text, buffer);
-  return regex.Match(piece(text), 0, text.size(), anchor, nullptr, 0);
+  return query::regex_matches(regex, text, scope);
 }
 
 // ---------------------------------------------------------------- conditions for the nodes
@@ -142,7 +143,7 @@ constexpr std::array<Spellings, 9> kLevels = {{{"trace", "trace", "trace"},
 // These three take a matcher, and ignore the '!' of its comparison.
 bool names(const LabelFilter& filter, std::string_view value) {
   if (filter.kind == Kind::kText) return value == filter.text;
-  return has_match(*filter.pattern, value, re2::RE2::ANCHOR_BOTH);
+  return has_match(*filter.pattern, value, query::RegexScope::kWholeText);
 }
 
 // The text of a matcher, or the alternatives of a regular expression such as (?i)(SEVERE|W).
@@ -445,7 +446,7 @@ Result<LineFilter> LineFilter::read(LogqlScanner& in, std::string_view symbol) {
 
 bool LineFilter::passes(std::string_view line) const {
   return excludes_ != std::ranges::any_of(alternatives_, [line](const Alternative& each) {
-           if (each.regex) return has_match(*each.regex, line, re2::RE2::UNANCHORED);
+           if (each.regex) return has_match(*each.regex, line, query::RegexScope::kAnywhere);
            if (each.addresses) return each.addresses->is_in(line);
            return each.literals.empty() ? line.contains(each.text) : is_like(line, each.literals);
          });

@@ -17,6 +17,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/query.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -239,7 +240,7 @@ bool LogqlLines::push_down(Pushdown pushdown) {
 }
 
 bool StreamCondition::names(std::string_view stream) const {
-  return re2::RE2::FullMatch(re2::StringPiece(stream.data(), stream.size()), *pattern);
+  return query::regex_matches(*pattern, stream, query::RegexScope::kWholeText);
 }
 
 bool LokiQuery::selects(std::string_view stream) const {

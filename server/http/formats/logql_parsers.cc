@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/unicode.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -429,6 +430,7 @@ Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& me
   return LokiStage{.run = [pattern](LokiRow& row) {
     std::vector<re2::StringPiece> groups(
         static_cast<std::size_t>(pattern->NumberOfCapturingGroups()) + 1);
+    if (!query::may_capture(*pattern, row.line.size())) return false;
     if (!pattern->Match(row.line, 0, row.line.size(), re2::RE2::UNANCHORED, groups.data(),
                         static_cast<int>(groups.size()))) {
       return true;

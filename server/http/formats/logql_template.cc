@@ -26,6 +26,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/unicode.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -230,9 +231,9 @@ Result<Value> replace_matches(const Call& call) {
   const auto reserve = [&call](std::size_t bytes) { return call.memory.allow(bytes); };
   std::int64_t matches = 0;
   std::size_t copied = 0;
-  for (std::size_t from = 0;
-       from <= text.size() && regex.Match(text, from, text.size(), re2::RE2::UNANCHORED,
-                                          groups.data(), static_cast<int>(groups.size()));) {
+  for (std::size_t from = 0; from <= text.size() && query::may_capture(regex, text.size() - from) &&
+                             regex.Match(text, from, text.size(), re2::RE2::UNANCHORED,
+                                         groups.data(), static_cast<int>(groups.size()));) {
     const auto begin = static_cast<std::size_t>(groups[0].data() - text.data());
     const std::size_t end = begin + groups[0].size();
     const std::size_t next = first_character_bytes(std::string_view(text).substr(end));
