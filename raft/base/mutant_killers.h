@@ -60,8 +60,7 @@ inline constexpr std::string_view kDeletedMember = "has deleted its replica of g
 inline constexpr std::string_view kLeftOver = "though nobody asks for anything";
 inline constexpr std::string_view kHarmlessStart = "for damaged, and nothing has damaged them";
 inline constexpr std::string_view kDamageStays = "its log is still damaged";
-inline constexpr std::string_view kStatesDiffer =
-    "have applied the same entries and came to different states";
+inline constexpr std::string_view kStatesDiffer = "and came to different states";
 inline constexpr std::string_view kOffsetsJump = "offset # follows where # should";
 // Of the history (jepsen/check/violation.h).
 inline constexpr std::string_view kAgreement = "agreement: shard";
