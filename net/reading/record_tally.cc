@@ -279,10 +279,11 @@ std::size_t RecordTally::output_bytes() const {
   constexpr std::size_t kRowBytes = 2 * (sizeof(Row) + 100);
   const std::size_t names = escaped_size(by_.field) + escaped_size(by_.second_field);
   // Every row repeats the names and the values.
-  const auto bytes_of = [names](const Values& values, const Series& series) {
+  const auto bytes_of = [&](const Values& values, const Series& series) {
     const std::size_t text =
         escaped_size(values.first.value_or("")) + escaped_size(values.second.value_or(""));
-    return series.bytes + series.cells.size() * (kRowBytes + 2 * names + 3 * text);
+    const std::size_t numbers = by_.of.empty() ? 0 : series.bytes;
+    return numbers + series.cells.size() * (kRowBytes + 2 * names + 3 * text);
   };
   std::size_t bytes = bytes_of({}, without_) + bytes_of({}, others_);
   for (const auto& [values, series] : values_) bytes += bytes_of(values, series);

@@ -134,7 +134,7 @@ Replied count_records(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(limit, request.number("limit"));
   // The reply takes several times the memory of the tally.
   RecordTally tally(by, *std::move(zone),
-                    std::min(RecordTally::kBytesMax, backend.memory.limit() / 8));
+                    std::min(RecordTally::kBytesMax, backend.memory.limit() / 4));
   net::MemoryCharge charge(backend.memory);
   wish.options.count = tally.request();
   TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish), backend.memory));

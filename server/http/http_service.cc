@@ -56,6 +56,12 @@ wire::Response ask(const ServiceContext& node, const Caller& caller, wire::Reque
   return future.get();
 }
 
+// Errors name a quarter of the limit, which should be a whole number of MiB.
+std::size_t rounded_limit(const net::Budget& pool) {
+  constexpr std::size_t kUnit = std::size_t{4} << 20;
+  return std::max(kUnit, pool.largest_grant() / kUnit * kUnit);
+}
+
 std::size_t received_bytes(const Request& request) {
   std::size_t bytes = request.body.size();
   for (const std::string& segment : request.path) bytes += sizeof segment + segment.size();
@@ -204,7 +210,7 @@ class HttpService::Impl final : public Application {
     if (!is_within_rate(exchange)) return;
     const net::Budget& pool = parts_.node.budgets.memory;
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
-                                                .limit = pool.largest_grant()});
+                                                .limit = rounded_limit(pool)});
     const auto deadline = std::chrono::steady_clock::now() + kMemoryWaitMax;
     QueryWatch watch(parts_.node, exchange, parts_.query_time);
     UserClient client(clients_.now(), gate_, exchange.caller(), memory, watch);

@@ -405,14 +405,14 @@ def check_limits_of_memory(node, loki):
     push("b", range(100, 150), MS)
     done = logctl(node, "read", "large", "--order", "event-time", "-o", "cat")
     expect(done.stderr, (done.returncode != 0, "64MiB" in done.stderr, "append order" in done.stderr), (True, True, True))
-    expect("one millisecond", loki.refusal(lambda: loki.lines('{stream="large"}', direction="forward", **HOUR), "64MiB"), 413)
+    expect("one millisecond", loki.refusal(lambda: loki.lines('{stream="large"}', direction="forward", **HOUR), "one millisecond"), 413)
     expect("fewer of them", [line for _, line in loki.lines('{stream="large"}', direction="forward", limit=2, **HOUR)], ["0", "1"])
     done = logctl(node, "read", "large", "group=b", "--order", "event-time", "-r", "-o", "cat")
     expect("several passes", done.stdout.split(), [str(n) for n in range(149, 49, -1)])
-    reply = warned(loki.get("query_range", query='{group="b"}', **HOUR), "cut after 96 lines")
-    expect("the newest lines", [line for _, line in lines_of(reply["data"]["result"])], [str(n) for n in range(54, 150)])
+    expect("too many lines", loki.refusal(lambda: loki.lines('{group="b"}', **HOUR), "limits.memory"), 413)
+    expect("the newest lines", sorted(int(line) for _, line in loki.lines('{group="b"}', limit=30, **HOUR)), list(range(120, 150)))
     later = {"query": '{stream="large"}', "start": T0 + MS, "end": HOUR["end"]}
-    warned(loki.get("label/blob/values", **later), "limited to 48 values")
+    expect("large values", len(loki.get("label/blob/values", **later)["data"]), 50)
     warned(loki.get("series", **later), "the label blob is left out")
 
 

@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "net/wire/login_slots.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 
 namespace lignum::net {
@@ -166,6 +167,39 @@ TEST(BudgetRandomTest, KeepsItsInvariants) {
     }
     use.drain();
   }
+}
+
+TEST_F(BudgetTest, MeterUsesSpareUnitsAndTrimReturnsThem) {
+  Grant grant = acquire("ada", 100);
+  MemoryMeter meter(grant, {.used = 10});
+  {
+    MemoryCharge charge(meter);
+    ASSERT_TRUE(charge.add(60));
+    ASSERT_TRUE(meter.scratch(30));
+    ASSERT_TRUE(meter.scratch(20));
+    EXPECT_EQ(grant.units(), 100U);
+    ASSERT_TRUE(charge.add(1));
+    EXPECT_GT(grant.units(), 100U);
+  }
+  meter.trim();
+  EXPECT_EQ(pool.usage().held, 10U);
+}
+
+TEST_F(BudgetTest, MeterRemembersItsFirstRefusal) {
+  Grant grant = acquire("ada", 0);
+  MemoryMeter meter(grant, {});
+  {
+    const Grant other = acquire("ada", 300);
+    EXPECT_EQ(meter.add(200).error().code(), Errc::kOverloaded);
+  }
+  EXPECT_EQ(meter.add(kUnits).error().code(), Errc::kTooLarge);
+  EXPECT_EQ(meter.used(), 0U);
+  EXPECT_EQ(meter.check().error().code(), Errc::kOverloaded);
+  EXPECT_EQ(meter.take_refusal(), 200U);
+  EXPECT_TRUE(meter.check());
+  meter.absorb(acquire("ada", 200));
+  EXPECT_EQ(grant.units(), 200U);
+  EXPECT_EQ(pool.usage().held, 200U);
 }
 
 TEST(LoginSlotsTest, OldestConnectionIsEvictedForSlotsAndForBytes) {

@@ -52,6 +52,16 @@ TEST(RateLimits, ALargeBatchPassesAndTheNextOnesWait) {
   EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 2'500'000), 0);
 }
 
+TEST(RateLimits, DelayedRequestsAreCountedAndRefusedOnesAreNot) {
+  RateLimits limits;
+  const auto admit = [&] { return limits.admit("ada", Flow::kWrite, 1000, 2000, 0, 4 * kSecond); };
+  EXPECT_EQ(admit(), 0);
+  EXPECT_EQ(admit(), 1 * kSecond);
+  EXPECT_EQ(admit(), 3 * kSecond);
+  EXPECT_EQ(admit(), 5 * kSecond);
+  EXPECT_EQ(admit(), 5 * kSecond);
+}
+
 TEST(RateLimits, UsersAndDirectionsDoNotShare) {
   RateLimits limits;
   limits.charge("ada", Flow::kRead, 10, 1000, 0);
