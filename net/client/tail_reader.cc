@@ -313,10 +313,10 @@ Result<void> TailReader::open(TailShard& shard) {
   }
   const bool compressed = reader->header().codec() != Codec::kNone;
   shown_bytes_ = batch.bytes.size() + (compressed ? 2 * reader->remaining().size() : 0);
-  TRY(report_memory());
   current_.emplace(
       Current{.shard = &shard, .batch = std::move(batch), .reader = std::move(*reader)});
-  return {};
+  // Only now, so that the cursor stays before the batch if its memory is refused.
+  return report_memory();
 }
 
 Result<const RecordView*> TailReader::next_record(Current& current) {

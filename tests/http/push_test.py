@@ -11,7 +11,7 @@ import subprocess
 import time
 import zlib
 
-from http_case import (JSON, LOKI_PUSH, PROTOBUF, PUSH_FORMATS, HttpCase, field, loki_json,
+from http_case import (JSON, LOKI_PUSH, PROTOBUF, PUSH_FORMATS, HttpCase, field, key_in, loki_json,
                        loki_protobuf, main, programs, snappy)
 
 NOW = time.time_ns() | 1
@@ -48,6 +48,11 @@ class Push(HttpCase):
         native = f"/v1/streams/{stream}/records"
         return PUSH_FORMATS | {"native": (native, {}, native_text),
                                "producer": (f"{native}?producer={producer}&sequence=0", {}, native_text)}
+
+    def append_as(self, login, stream, text, *flags):
+        subprocess.run([programs() / "logctl", "append", stream, "--create", *flags],
+                       env={"LOGCTL_LOGIN": login, "LOGCTL_CONFIG": str(self.folder / "none")},
+                       input=text, text=True, capture_output=True, timeout=60, check=True)
 
     def test_every_endpoint_reads_every_encoding_to_its_end(self):
         expected = []
@@ -149,13 +154,18 @@ class Push(HttpCase):
                                                    {"Content-Encoding": "gzip"}, key), range(4))
             self.assertCountEqual([reply.status for reply in replies], [200, 429, 429, 429])
 
+    def test_native_appends_above_the_rate_are_delayed_in_order(self):
+        login = self.logctl("users", "add", "ordered", "--write", "ordered", "--write-rate", "400KiB/s").stdout.strip()
+        lines = [f"{i} " + "x" * 1000 for i in range(1200)]
+        begun = time.monotonic()
+        self.append_as(login, "ordered", "\n".join(lines), "--key", "one")
+        self.assertGreaterEqual(time.monotonic() - begun, 1)
+        self.assertEqual([record["msg"] for record in self.records("ordered")], lines)
+
     def test_native_batch_counts_with_its_uncompressed_size(self):
-        key = self.add_user("packer", "--write", "packer", "--write-rate", "2KiB/s")
-        login = self.logctl("users", "keys", "add", "packer").stdout.strip()
-        subprocess.run([programs() / "logctl", "append", "packer", "--create", "--compress", "zstd"],
-                       env={"LOGCTL_LOGIN": login, "LOGCTL_CONFIG": str(self.folder / "none")},
-                       input=b"x" * 400_000, capture_output=True, timeout=60, check=True)
-        self.assertEqual(self.call("/v1/streams/packer/records", b"more", key=key).status, 429)
+        login = self.logctl("users", "add", "packer", "--write", "packer", "--write-rate", "2KiB/s").stdout.strip()
+        self.append_as(login, "packer", "x" * 400_000, "--compress", "zstd")
+        self.assertEqual(self.call("/v1/streams/packer/records", b"more", key=key_in(login)).status, 429)
 
     def test_compression_does_not_evade_the_rate(self):
         for name in "native", "loki-json":
