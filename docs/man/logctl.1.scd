@@ -287,12 +287,14 @@ some shards with records have no commit, and a question mark that a shard cannot
 
 As soon as there is a user, everybody has to log in.
 
-*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_]
+*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_] [*--search-cpu* _PERCENT_] [*--max-shards* _N_]
 	Adds a user and prints its login line, which is a secret and is not shown again. _NAMES_ is a name, or
 	the beginning of names and _\*_; several are separated by commas. The first user must be an administrator (*--admin*). A rate is in bytes
 	per second on each node, such as _10MiB/s_, or _unlimited_. *--group* names consumer groups, the other rights streams.
+	*--search-cpu* limits the CPU time of the user's searches on each node: _50%_ is half a core, and _unlimited_ the default.
+	*--max-shards* limits the shards of all streams that the user creates; the default is 10000, and administrators have no limit.
 *users set* _USER_ [the same] [*--revoke* _'RIGHT NAMES'_]...
-	Adds rights, takes others away, changes rates.
+	Adds rights, takes others away, changes limits.
 *users ls*
 	Lists the users, their rights and keys. *-o* *json* is for programs.
 *users key add* _USER_, *users key rm* _USER_ _NUMBER_ [*-y*, *--yes*]

@@ -139,6 +139,9 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 	wait, and its reads return less. Default: auto, which is 512MiB, or three quarters of the memory of
 	the machine or the container if that is less.
 
+*--limits-query-time* _DURATION_ (*LOGD_LIMITS_QUERY_TIME*, _limits.query_time_)
+	Time limit of HTTP queries that collect their result, such as counts and LogQL. Default: 2m.
+
 *--print-config*
 	Print the settings in effect as TOML, with the source of each, and end.
 

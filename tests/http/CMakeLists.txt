@@ -15,7 +15,7 @@ lignum_test(http_memory_tests
 # These scripts need only Python's standard library.
 find_program(PYTHON3 python3)
 if(PYTHON3 AND TARGET logd)
-  foreach(test certificate counts damage isolation logql memory metrics mixed_requests native_port outage page proxy push recipes secure snippets)
+  foreach(test certificate counts damage isolation logql memory metrics mixed_requests native_port outage page proxy push quota recipes search_limits secure snippets)
     add_test(NAME http_${test}
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 180)

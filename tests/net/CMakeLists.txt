@@ -34,7 +34,7 @@ lignum_test(bundle_tests SOURCES backup_key_tests.cc bundle_tests.cc
 lignum_test(message_tests SOURCES message_tests.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
-lignum_test(query_tests SOURCES query_tests.cc
+lignum_test(query_tests SOURCES match_guard_tests.cc query_tests.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(tally_tests SOURCES tally_tests.cc
   LIBRARIES lignum_reading lignum_query fmt::fmt LABELS unit)

@@ -289,6 +289,20 @@ class Access : public testing::NodeTest {
   const std::vector<std::string> streams = {"app", "foreign", "__consumer_offsets"};
 };
 
+TEST_F(Access, AUserGetsAThousandProducerIdsInASecond) {
+  prepare();
+  wire::Request request;
+  request.mutable_init_producer();
+  const Caller writer = logged_in("writer", "key of writer");
+  int granted = 0;
+  while (granted < 2000 && !node->call_as(writer, request)->response.has_failure()) ++granted;
+  EXPECT_NEAR(granted, 1000, 10);
+  EXPECT_EQ(code_of(node->call_as(writer, request)), Errc::kOverloaded);
+  EXPECT_FALSE(node->call_as(logged_in("ada", "key of ada"), request)->response.has_failure());
+  node->world.advance(1'000'000);
+  EXPECT_FALSE(node->call_as(writer, request)->response.has_failure());
+}
+
 TEST_F(Access, EveryRequestOfEveryCallerOnEveryStreamAlsoAfterARestart) {
   prepare();
   expect_everything_as_written();
