@@ -28,9 +28,9 @@ class MatchGuard {
   // Work is counted in bytes that are looked at. The check runs after this much: a few
   // milliseconds.
   static constexpr std::uint64_t kWorkPerCheck = std::uint64_t{1} << 22;
-  // RE2's backup engine, the NFA, cannot be interrupted. It takes up to one step for each
-  // instruction of the pattern and each byte of the text. This many take about half a second.
-  static constexpr std::uint64_t kNfaStepsMax = std::uint64_t{1} << 26;
+  // A match of RE2 cannot be interrupted. At worst it takes one step for each instruction of the
+  // pattern and each byte of the text. This many take about four seconds.
+  static constexpr std::uint64_t kNfaStepsMax = std::uint64_t{1} << 29;
 
   // `check` returns an error to stop the matching. It must not match anything itself.
   explicit MatchGuard(std::function<Result<void>()> check);

@@ -110,6 +110,16 @@ bool requires_login(const Router& router, const AccessPolicy& policy) {
   return !policy.insecure && (policy.reachable || !router.users()->empty());
 }
 
+std::string account_name(const Router& router, const Caller& caller) {
+  if (caller.acts_for_others) return caller.acts_for;
+  if (caller.has_token) return Caller::kNode;
+  if (caller.login != nullptr) {
+    const auto users = router.users();
+    if (const User* const user = find_user(*users, *caller.login)) return user->name;
+  }
+  return caller.address.substr(0, caller.address.rfind(':'));
+}
+
 net::Identity identify(const Router& router, const AccessPolicy& policy, const Caller& caller) {
   using Kind = net::Identity::Kind;
   if (caller.has_token) {
