@@ -61,17 +61,10 @@ class Quotas(HttpCase):
         return reply.take("iih")[2]
 
     @staticmethod
-    def begin_join(client, group, size):
+    def join(client, group, size):
         protocols = array([text("range") + pack("i", size) + bytes(size)])
-        body = text(group) + pack("i", 600_000) + text("") + text("consumer") + protocols
-        request = struct.pack(">hhih", 11, 0, 1, 0) + body
-        client.file.write(pack("i", len(request)) + request)
-        client.file.flush()
-
-    @staticmethod
-    def end_join(client):
-        reply = client.file.read(struct.unpack(">i", client.file.read(4))[0])
-        return struct.unpack(">ih", reply[:6])[1]
+        reply = client.ask(11, 0, text(group) + pack("i", 600_000) + text("") + text("consumer") + protocols)
+        return reply.take("h")[0]
 
     def test_offsets_of_one_user_leave_room_for_another(self):
         greedy, other = self.consumers("team", "billing")
@@ -88,13 +81,9 @@ class Quotas(HttpCase):
         greedy, other = self.consumers("crowd", "single")
         names = iter(same_shard("m"))
         size = 2**21 - 4096
-        codes = []
-        for _ in range(10):
-            self.begin_join(greedy, next(names), size)
-            codes.append(self.end_join(greedy))
+        codes = [self.join(greedy, next(names), size) for _ in range(10)]
         self.assertEqual(codes, [0] * 8 + [GROUP_FULL] * 2)
-        self.begin_join(other, next(names), size)
-        self.assertEqual(self.end_join(other), 0)
+        self.assertEqual(self.join(other, next(names), size), 0)
 
 
 def murmur2(data):
