@@ -50,6 +50,7 @@ class Quotas(HttpCase):
         self.logctl("streams", "create", "wide", "--shards", "64")
         clients = [self.kafka(user, self.add_user(user, "--read", "wide", "--group", "*")) for user in users]
         wait_until(lambda: clients[0].ask(10, 0, text("g")).take("h") == (0,), "a coordinator")
+        wait_until(lambda: self.commit(clients[0], next(same_shard("probe")), 1, 0) == 0, "its shard to open")
         return clients
 
     @staticmethod

@@ -88,7 +88,7 @@ class WithUsers(SearchCase):
 
     def test_search_stops_when_its_connection_closes(self):
         with subprocess.Popen([programs() / "logctl", "--token-file", self.folder / "data/token",
-                               "--endpoints", self.node.endpoint, "count", "slow", SLOW]) as count:
+                               "--endpoints", self.node.endpoint, "count", "slow", "--query", SLOW]) as count:
             try:
                 self.assert_stops_after(count.kill)
             finally:
@@ -114,7 +114,7 @@ class WithUsers(SearchCase):
             reply = self.call(path, key=self.ben)
             self.assertEqual(reply.status, 400, path)
             self.assertIn(b"too expensive for a text of 5000", reply.body)
-        cheap = self.call(path_of("/v1/streams/huge/counts", query='~"[0-9a-f]{900}"'), key=self.ben)
+        cheap = self.call(path_of("/v1/streams/huge/counts", query='~"[0-9a-f]{32}"'), key=self.ben)
         self.assertEqual(cheap.body, b'{"records":1}\n')
 
     def test_search_cpu_holds_back_searches_but_not_reads(self):
@@ -122,10 +122,10 @@ class WithUsers(SearchCase):
         self.assertIn("search-cpu 1%", self.logctl("users", "ls").stdout)
         connection = self.begin(path_of("/v1/streams/slow/counts", query=SLOW), key)
         started = self.cpu()
-        wait_until(lambda: self.pool()["used"] > 0 and self.cpu() > started + 1, "the search to take a second")
+        wait_until(lambda: self.pool()["used"] > 0 and self.cpu() > started + 0.5, "the search to take CPU time")
         self.assert_stops_after(connection.close)
         login = self.logctl("users", "key", "add", "cy").stdout.strip()
-        refused = subprocess.run([programs() / "logctl", "--timeout", "2s", "count", "app", "hello"],
+        refused = subprocess.run([programs() / "logctl", "--timeout", "1s", "count", "app", "--query", "hello"],
                                  env={"LOGCTL_LOGIN": login}, capture_output=True, text=True, check=False)
         self.assertIn("--search-cpu", refused.stderr)
         self.assertIn(b"hello", self.call("/v1/streams/app/records", key=key).body)

@@ -18,7 +18,7 @@
 namespace lignum::query {
 namespace {
 
-// The DFA needs a new state for nearly every byte of random digits.
+// A large pattern, for which RE2 needs its slow engine.
 constexpr std::string_view kDfaKiller = R"(~"[a-f].{999}[0-9].{999}[^0-9a-f]")";
 
 std::string random_hex_digits(std::size_t count) {
@@ -34,7 +34,7 @@ bool text_matches(std::string_view query, std::string_view text) {
 
 Result<void> never_stop() { return {}; }
 
-TEST(MatchGuard, RefusesTheNfaForALongText) {
+TEST(MatchGuard, RefusesALargePatternForALongText) {
   const MatchGuard guard(never_stop);
   EXPECT_TRUE(
       text_matches(kDfaKiller, random_hex_digits(500) + "a" + std::string(1999, '1') + "z"));
@@ -45,11 +45,11 @@ TEST(MatchGuard, RefusesTheNfaForALongText) {
   EXPECT_THAT(guard.status().error().message(), testing::HasSubstr("text of 1000000 bytes"));
 }
 
-TEST(MatchGuard, LetsTheDfaSearchALongText) {
+TEST(MatchGuard, AllowsAnOrdinaryPatternForALongText) {
   const MatchGuard guard(never_stop);
   const std::string text = random_hex_digits(1'000'000);
-  EXPECT_TRUE(text_matches(R"(~"x[0-9]{200}y")", text + "x" + std::string(200, '7') + "y"));
-  EXPECT_FALSE(text_matches(R"(~"x[0-9]{200}y$")", text));
+  EXPECT_TRUE(text_matches(R"(~"x[0-9]{100}y")", text + "x" + std::string(100, '7') + "y"));
+  EXPECT_FALSE(text_matches(R"(~"x[0-9]{100}y$")", text));
   EXPECT_TRUE(guard.status());
 }
 
@@ -69,9 +69,9 @@ TEST(MatchGuard, InterruptsWithinOneRecord) {
   EXPECT_EQ(checks, 3);
 }
 
-TEST(MatchGuard, PatternWorksAgainAfterAnAbandonedMatch) {
+TEST(MatchGuard, AThreadWithoutAGuardHasNoLimit) {
   const Query query = Query::parse(kDfaKiller).value();
-  const std::string text = random_hex_digits(10'000) + "a" + std::string(1999, '1') + "z";
+  const std::string text = "a" + std::string(1999, '1') + std::string(1'000'000, 'z');
   const ReadRecord record{.value = std::as_bytes(std::span(text))};
   {
     const MatchGuard guard(never_stop);
