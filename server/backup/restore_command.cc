@@ -142,8 +142,9 @@ Result<void> check_not_rotated(net::BackupFolder& folder, const std::string& nam
   if (catalogue.token_state(key) != TokenState::kRetired) return {};
   return fail(
       Errc::kInvalidArgument,
-      fmt::format("the token was rotated before backup {} and cannot be used again. Replace "
-                  "--old-cluster-is-gone and --token-file with --cluster-key={}",
+      fmt::format("the token was rotated before backup {} and cannot be used again. Give the "
+                  "current token; or, for an earlier backup (--at), replace --old-cluster-is-gone "
+                  "and --token-file with --cluster-key={}",
                   name, key));
 }
 
