@@ -1,5 +1,7 @@
 #include "net/wire/memory_meter.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <expected>
@@ -20,6 +22,15 @@ Result<void> MemoryMeter::cover(std::size_t more) {
   const std::size_t needed = used_ + scratch_ + more;
   if (needed <= grant_->units()) return {};
   if (auto grown = grant_->grow(needed - grant_->units()); !grown) {
+    // Connections always hold a part of the pool. Without a margin for them, a request that can
+    // never fit would be told to retry.
+    const std::size_t reachable = limit_ - limit_ / 8;
+    if (grown.error().code() == Errc::kOverloaded && needed > reachable) {
+      grown = fail(Errc::kTooLarge,
+                   fmt::format("the request needs more than {} MiB, which is most of this node's "
+                               "memory pool; make it smaller, or raise limits.memory",
+                               reachable >> 20U));
+    }
     if (!refusal_) refusal_ = {.error = grown.error(), .needed = needed};
     return grown;
   }

@@ -80,8 +80,12 @@ Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::M
   };
   const auto signal = std::make_shared<Signal>();
   // An account that holds something already gets less than half of the pool.
-  const std::size_t wanted = std::min(2 * memory.take_refusal(), pool.options().units / 3);
-  if (std::chrono::steady_clock::now() >= deadline) return std::unexpected(pool.exhausted());
+  const std::size_t wanted_max = pool.options().units / 3;
+  const std::size_t needed = memory.take_refusal();
+  const std::size_t wanted = std::min(2 * needed, wanted_max);
+  if (needed >= wanted_max || std::chrono::steady_clock::now() >= deadline) {
+    return std::unexpected(pool.exhausted());
+  }
   // The request holds its body meanwhile. The deadline ends a deadlock among such holders.
   TRY_ASSIGN(grant, pool.acquire(exchange.account(), wanted, [signal] {
     const MutexLock lock(signal->mutex);
