@@ -36,7 +36,7 @@ class CopyTopic(HttpCase):
         drill = Node(programs(), self.folder / "drill")
         self.addCleanup(drill.stop)
         old, new = self.connect(drill), self.connect(self.node)
-        settings = {"max.message.bytes": "500000"}
+        settings = {"max.message.bytes": "500000", "retention.ms": str(30 * 86_400_000)}
         self.assertEqual(old.create("app", settings, partitions=8)[0], 0)
         for partition in range(8):
             for value in b"v", None, b"", b"\xff":
