@@ -42,8 +42,6 @@ namespace {
 
 // A group that hangs is not waited for: the reply lacks what it would say.
 constexpr std::chrono::seconds kNodeAnswersWithin{5};
-// How long a write waits for the memory to unpack its body.
-constexpr std::chrono::seconds kMemoryWaitMax{10};
 // How often a waiting request checks whether the node stops.
 constexpr std::chrono::milliseconds kLookEvery{100};
 
@@ -93,8 +91,7 @@ Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::M
   }));
   {
     const MutexLock lock(signal->mutex);
-    while (!grant.ready() && !exchange.is_stopping() &&
-           std::chrono::steady_clock::now() < deadline) {
+    while (!grant.ready() && exchange.is_open() && std::chrono::steady_clock::now() < deadline) {
       signal->changed.wait_until(signal->mutex, std::chrono::steady_clock::now() + kLookEvery);
     }
   }
@@ -215,7 +212,7 @@ class HttpService::Impl final : public Application {
     const net::Budget& pool = parts_.node.budgets.memory;
     net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
                                                 .limit = rounded_limit(pool)});
-    const auto deadline = std::chrono::steady_clock::now() + kMemoryWaitMax;
+    const auto deadline = std::chrono::steady_clock::now() + HttpDoor::kWaitMax;
     QueryWatch watch(parts_.node, exchange, parts_.query_time);
     UserClient client(clients_.now(), gate_, exchange.caller(), memory, watch);
     http::serve(

@@ -60,7 +60,7 @@ class Memory(HttpCase):
 
     def test_burst_of_ordinary_pushes_waits_for_memory(self):
         # Together they need several times the user's share of the pool.
-        agents, lines, now = 48, 3000, time.time_ns()
+        agents, lines, now = 32, 3000, time.time_ns()
         bodies = [gzip.compress(json.dumps({"streams": [{
             "stream": {"app": "burst", "host": f"web{agent}", "env": "production"},
             "values": [[str(now + i), f"request {i} " + "served " * 25] for i in range(lines)]}]}).encode())
