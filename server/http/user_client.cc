@@ -184,7 +184,9 @@ Result<std::unique_ptr<Tail>> UserClient::tail(TailOptions options) {
                                        options.streams.size() * kStreamBufferBytes});
   auto charge = std::make_shared<TailCharge>(listing_.meter());
   options.on_memory = [charge](std::size_t bytes) { return charge->set(bytes); };
-  UserTail::Filter filter = std::exchange(options.filter, nullptr);
+  // The last N records are those that pass the filter, so only the client's tail can find them.
+  UserTail::Filter filter;
+  if (options.start.kind != TailStart::Kind::kLast) filter = std::exchange(options.filter, nullptr);
   auto tail = shell_->tail_for(user_, std::move(options), watch_.account());
   if (tail) {
     return std::make_unique<UserTail>(*std::move(tail), std::move(filter), gate_, caller_, charge,

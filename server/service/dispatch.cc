@@ -163,22 +163,11 @@ Result<void> charge_query(const ServiceContext& context, const Call& call) {
   return call.memory->grow(query::Query::memory_bound(text));
 }
 
-// Charges the compiled query of a read. Without a counted repetition, the program of a pattern is
-// proportional to its text. The states that patterns cache are bounded by the running searches.
-Result<void> charge_query(const Call& call) {
-  const std::string& text =
-      call.request.has_read() ? call.request.read().query() : call.request.bulk().read().query();
-  if (!call.memory || text.empty()) return {};
-  return call.memory->grow(text.contains('{') ? query::Query::memory_bound(text)
-                                              : query::regex_parser_bytes(text));
-}
-
 void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
   if (auto refused = refuse_by_rate(context, call)) return (*back)(*std::move(refused));
   if (auto refused = refuse_by_quota(context, call)) return (*back)(*std::move(refused));
   if (const auto charged = charge_query(context, call); !charged)
     return (*back)(failure(charged.error()));
-  if (const auto charged = charge_query(call); !charged) return (*back)(failure(charged.error()));
   std::optional<Caller> reader;
   if (call.request.has_read() || call.request.bulk().has_read()) reader = call.caller;
   try {
