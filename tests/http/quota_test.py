@@ -13,7 +13,13 @@ from http_case import JSON, LOKI_PUSH, HttpCase, loki_json, main, wait_until
 sys.path.append(str(pathlib.Path(__file__).parents[1] / "kafka"))
 from admin import Admin, array, pack, text  # noqa: E402
 
-OFFSETS_FULL, GROUP_FULL = 28, 81
+COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, OFFSETS_FULL, GROUP_FULL = 15, 16, 28, 81
+
+
+def final_code(attempt):
+    """Repeats a request, as clients do, while its shard is opened or its log has no room."""
+    retriable = COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR
+    return wait_until(lambda: (code := attempt()) not in retriable and [code], "the coordinator")[0]
 
 
 class Quotas(HttpCase):
@@ -50,22 +56,24 @@ class Quotas(HttpCase):
         self.logctl("streams", "create", "wide", "--shards", "64")
         clients = [self.kafka(user, self.add_user(user, "--read", "wide", "--group", "*")) for user in users]
         wait_until(lambda: clients[0].ask(10, 0, text("g")).take("h") == (0,), "a coordinator")
-        wait_until(lambda: self.commit(clients[0], next(same_shard("probe")), 1, 0) == 0, "its shard to open")
         return clients
 
     @staticmethod
     def commit(client, group, partitions, size):
         offsets = array(pack("iq", each, 0) + text("x" * size) for each in range(partitions))
-        reply = client.ask(8, 2, text(group) + pack("i", -1) + text("") + pack("q", -1) +
-                           array([text("wide") + offsets]))
-        reply.take("i"), reply.text()
-        return reply.take("iih")[2]
+        request = text(group) + pack("i", -1) + text("") + pack("q", -1) + array([text("wide") + offsets])
+
+        def attempt():
+            reply = client.ask(8, 2, request)
+            reply.skip_to_partitions()
+            return reply.take("ih")[1]
+        return final_code(attempt)
 
     @staticmethod
     def join(client, group, size):
         protocols = array([text("range") + pack("i", size) + bytes(size)])
-        reply = client.ask(11, 0, text(group) + pack("i", 600_000) + text("") + text("consumer") + protocols)
-        return reply.take("h")[0]
+        request = text(group) + pack("i", 600_000) + text("") + text("consumer") + protocols
+        return final_code(lambda: client.ask(11, 0, request).take("h")[0])
 
     def test_offsets_of_one_user_leave_room_for_another(self):
         greedy, other = self.consumers("team", "billing")

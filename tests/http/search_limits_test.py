@@ -8,11 +8,18 @@ import json
 import os
 import pathlib
 import random
+import select
 import socket
+import struct
 import subprocess
+import sys
 import urllib.parse
 
-from http_case import HttpCase, main, programs, wait_until
+from http_case import HttpCase, field, fields_of, main, programs, wait_until
+from node import Node
+
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "kafka"))
+from clients.raw import crc32c  # noqa: E402
 
 # RE2's DFA gives up on it. It never matches hexadecimal digits.
 PATTERN = "[a-f].{999}[0-9].{999}[a-f].{999}[^0-9a-f]"
@@ -25,6 +32,33 @@ CPU_AFTER_CANCEL_MAX = 3
 
 def path_of(path, **parameters):
     return f"{path}?{urllib.parse.urlencode(parameters)}"
+
+
+class NativeClient:
+    """A connection of the native protocol, without TLS."""
+
+    def __init__(self, endpoint):
+        self.socket = socket.create_connection(("127.0.0.1", int(endpoint.rpartition(":")[2])), 60)
+        self.send(1, field(10, field(1, 1)))
+        self.receive()
+
+    def send(self, number, body):
+        header = field(1, number) + body
+        prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(header), 0)
+        self.socket.sendall(prefix + struct.pack("<I", crc32c(prefix + header)) + header)
+
+    def has_reply(self):
+        return bool(select.select([self.socket], [], [], 0)[0])
+
+    def read(self, size):
+        data = b""
+        while len(data) < size and (more := self.socket.recv(size - len(data))):
+            data += more
+        return data
+
+    def receive(self):
+        """Returns the fields of the next response, which must have no payload."""
+        return fields_of(self.read(struct.unpack("<8xI8x", self.read(20))[0]))
 
 
 class SearchCase(HttpCase):
@@ -121,9 +155,11 @@ class WithUsers(SearchCase):
         key = self.add_user("cy", "--read", "*", "--search-cpu", "1%")
         self.assertIn("search-cpu 1%", self.logctl("users", "ls").stdout)
         connection = self.begin(path_of("/v1/streams/slow/counts", query=SLOW), key)
+        wait_until(lambda: self.pool()["used"] > 0, "the search to start")
         started = self.cpu()
-        wait_until(lambda: self.pool()["used"] > 0 and self.cpu() > started + 0.5, "the search to take CPU time")
-        self.assert_stops_after(connection.close)
+        wait_until(lambda: self.cpu() > started + 0.5, "the search to take CPU time")
+        connection.close()
+        wait_until(lambda: self.pool()["used"] == 0, "the search to stop")
         login = self.logctl("users", "key", "add", "cy").stdout.strip()
         refused = subprocess.run([programs() / "logctl", "--timeout", "1s", "count", "app", "--query", "hello"],
                                  env={"LOGCTL_LOGIN": login}, capture_output=True, text=True, check=False)
@@ -141,6 +177,31 @@ class WithoutUsers(SearchCase):
         largest = wait_until(lambda: self.pool().get("largest"), "the search to start")
         self.assertEqual(largest[0]["account"], "127.0.0.7")
         self.assert_stops_after(connection.close)
+
+
+class Forwarding(SearchCase):
+    has_users = False
+
+    def test_cancel_request_stops_a_forwarded_search(self):
+        (self.folder / "second").mkdir()
+        second = Node(programs(), self.folder / "second",
+                      ["--join", self.node.endpoint, "--token-file", self.folder / "data/token"])
+        self.addCleanup(second.stop)
+        stream = int(json.loads(self.logctl("streams", "describe", "slow", "-o", "json").stdout)["id"])
+        search = field(5, self.node.endpoint) + field(15, field(1, stream) + field(10, SLOW))
+
+        def forward():
+            """The second node forwards only after it has learned the members and the stream."""
+            client = NativeClient(second.endpoint)
+            self.addCleanup(client.socket.close)
+            client.send(2, search)
+            wait_until(lambda: self.pool()["used"] > 0 or client.has_reply(), "the search or its refusal")
+            return not client.has_reply() and client
+        client = wait_until(forward, "the search to start")
+        self.assert_stops_after(lambda: client.send(3, field(52, field(1, 2))))
+        replies = {reply[1]: reply for reply in (client.receive(), client.receive())}
+        self.assertIn(b"cancelled", replies[2][2])
+        self.assertIn(52, replies[3])
 
 
 class ShortQueryTime(SearchCase):
