@@ -69,8 +69,9 @@ constexpr std::size_t kCallerNameMax = 100;
 constexpr std::size_t kHeadPieceBytes = 2048;
 // The memory of a parsed header, parameter or path segment, besides its text.
 constexpr std::size_t kFieldBytes = 128;
-// A chunked body waits for the memory of this many bytes, and takes the rest as it arrives.
-constexpr std::size_t kChunkedBodyBytes = std::size_t{64} << 10;
+// A chunked body has no announced size. It waits for this part of the memory pool (2 MiB by
+// default), returns what it does not need, and takes more without waiting.
+constexpr std::size_t kChunkedBodiesPerPool = 128;
 // A refused client has so long to read why.
 constexpr std::chrono::seconds kLinger{1};
 
@@ -153,13 +154,12 @@ Result<void> take_head(Parser& parser, Request& request) {
 // Makes room for `more` bytes of a chunked body, whose capacity `memory` covers.
 Result<void> extend_body(std::string& body, std::size_t more, net::Grant& memory) {
   const std::size_t needed = std::min(body.size() + more, HttpDoor::kBodyBytesMax);
-  const std::size_t before = body.capacity();
-  if (needed <= before) return {};
-  const std::size_t capacity = std::max(2 * before, needed);
+  if (needed <= body.capacity()) return {};
+  const std::size_t capacity = std::max(2 * body.capacity(), needed);
   // Both buffers exist while the bytes are copied.
-  TRY(memory.grow(capacity));
+  const std::size_t peak = body.capacity() + capacity;
+  if (peak > memory.units()) TRY(memory.grow(peak - memory.units()));
   body.reserve(capacity);
-  memory.shrink(before);
   return {};
 }
 
@@ -334,6 +334,7 @@ class HttpSession {
     Clock::duration wait_max = HttpDoor::kWaitMax - (Clock::now() - begun);
     if (step) step = co_await read_body();
     if (!step) co_return step;
+    if (parser_->chunked()) settle_chunked_body();
     exchange_->request().body = std::move(parser_->get().body());
     parser_.reset();
     const bool follows = server_.application.follows(exchange_->request());
@@ -344,21 +345,35 @@ class HttpSession {
     co_return co_await run_handler();
   }
 
+  // The memory that the request should hold for a body of this size.
+  [[nodiscard]] std::size_t memory_for(std::size_t body_bytes) const {
+    if (exchange_->account().direction != net::Account::Direction::kWrite) return body_bytes;
+    return memory_estimate(exchange_->request(), body_bytes,
+                           server_.budgets.memory.largest_grant());
+  }
+
+  // Now that the size of a chunked body is known, the grant becomes that of any other body.
+  void settle_chunked_body() {
+    std::string& body = parser_->get().body();
+    body.shrink_to_fit();
+    net::Grant& memory = exchange_->memory();
+    const std::size_t wanted = memory_for(body.size());
+    if (wanted <= memory.units()) return memory.shrink(memory.units() - wanted);
+    static_cast<void>(memory.grow_up_to(wanted - memory.units()));
+  }
+
   asio::awaitable<Result<void>> acquire_body_memory(Clock::time_point deadline) {
     const net::Budget& pool = server_.budgets.memory;
-    const std::size_t bytes =
-        parser_->is_done() ? 0 : parser_->content_length().value_or(kChunkedBodyBytes);
     // Without a body there is nothing to wait for.
     Result<net::Grant> memory = pool.try_acquire(exchange_->account(), 0);
-    const Request& request = exchange_->request();
-    const bool unpacks = parser_->content_length() &&
-                         exchange_->account().direction == net::Account::Direction::kWrite;
-    const std::size_t wanted =
-        unpacks ? memory_estimate(request, bytes, pool.largest_grant()) : bytes;
-    if (bytes > 0) memory = co_await acquire(pool, wanted, deadline);
+    if (!parser_->is_done()) {
+      const std::size_t bytes = parser_->chunked()
+                                    ? pool.options().units / kChunkedBodiesPerPool
+                                    : memory_for(parser_->content_length().value_or(0));
+      memory = co_await acquire(pool, bytes, deadline);
+    }
     if (!memory) co_return std::unexpected(memory.error());
     exchange_->memory() = *std::move(memory);
-    parser_->get().body().reserve(bytes);
     co_return Result<void>();
   }
 

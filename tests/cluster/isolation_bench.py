@@ -71,12 +71,14 @@ class Target:
         self.http_port, self.port, self.keys = node.port(), int(node.endpoint.rpartition(":")[2]), keys
 
     def call(self, user, path, body=None, headers=None, timeout=40):
-        """Returns the status, or the name of the exception."""
+        """Returns the status, with the message of a server error; or the name of the exception."""
         login = {"Authorization": f"Bearer {self.keys[user]}"} if user else {}
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.http_port, timeout)) as connection:
             try:
                 connection.request("GET" if body is None else "POST", path, body, login | (headers or {}))
                 reply = connection.getresponse()
+                if reply.status >= 500:
+                    return f"{reply.status} {reply.read(200).decode().strip()}"
                 while reply.read(MIB):
                     pass
                 return reply.status
@@ -136,6 +138,7 @@ def attacks(target):
     logql = urllib.parse.quote('{stream="small"} | label_format a="xxxxxxxxxxxxxxxx"' +
                                ' | label_format a="{{.a}}{{.a}}{{.a}}{{.a}}"' * 8 + ' | line_format "{{.a}}"')
     pattern = urllib.parse.quote('~"[a-f].{999}[0-9].{999}[a-f].{999}[^0-9a-f]"')
+    costly = urllib.parse.quote('~"[0-7].{20}[g-z]"')
     hello = field(1, 1) + field(10, field(1, 1) + field(2, "bench"))
     prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(hello), 0)
     unfinished = (prefix + struct.pack("<I", crc32c(prefix + hello)) + hello +
@@ -146,6 +149,7 @@ def attacks(target):
         "query-bomb": (16, bind(call, "reader", "/loki/api/v1/query_range?query=" + logql)),
         "rate-gzip": (2, bind(call, "limited", junk, gzip.compress((b"x" * 999 + b"\n") * 10_000), GZIP)),
         "slow-pattern": (8, bind(call, "reader", "/v1/streams/big/counts?query=" + pattern, timeout=3)),
+        "slow-scan": (8, bind(call, "reader", "/v1/streams/big/counts?query=" + costly, timeout=3)),
         "offsets": (4, bind(commit_offsets, target)),
         "anonymous-native": (1, bind(hold, 40, 4, bind(target.dial, target.port, True, "lignum"), unfinished)),
         "anonymous-page": (1, bind(hold, 300, 4, secure_web, head(None, "GET", "/") * 60)),

@@ -13,6 +13,8 @@ import ssl
 from http_case import HttpCase, main, wait_until
 
 RECORDS = "/v1/streams/app/records"
+_, FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (FILES, FILES))
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname = False
 TLS.verify_mode = ssl.CERT_NONE
@@ -135,6 +137,22 @@ class WithUsers(IsolationCase):
         self.assertEqual(self.call(follow + "&last=1&limit=1", key=self.admin).status, 200)
 
 
+class LittleMemory(IsolationCase):
+    has_users = False
+
+    @classmethod
+    def flags(cls):
+        return ["--limits-memory", "192MiB"]
+
+    def test_chunked_bodies_beyond_the_share_wait_and_all_succeed(self):
+        request = head("POST", RECORDS, Transfer_Encoding="chunked") + b"11170\r\n" + b"x" * 70_000 + b"\r\n"
+        agents = [self.connect(request[:1000]) for _ in range(600)]
+        wait_until(lambda: self.pool("memory")["waiting"] > 0, "bodies to wait")
+        for agent in agents:
+            agent.sendall(request[1000:] + b"0\r\n\r\n")
+        self.assertEqual({status_of(agent) for agent in agents}, {200})
+
+
 class FewConnections(IsolationCase):
     @classmethod
     def flags(cls):
@@ -153,14 +171,12 @@ class WithoutUsers(IsolationCase):
     has_users = False
 
     def test_burst_of_agents_from_one_address_waits_for_workers(self):
-        _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-        agents = [self.connect() for _ in range(min(2000, files // 8))]
-        for _ in range(3):
-            for agent in agents:
-                agent.sendall(head("POST", "/v1/streams/agents/records", Content_Length=4) + b"line")
-            self.assertEqual({status_of(agent) for agent in agents}, {200})
-        self.assertEqual(len(self.records("agents")), 3 * len(agents))
+        request = head("POST", "/v1/streams/agents/records", Content_Length=4) + b"line"
+        agents = [self.connect(request[:-1]) for _ in range(min(2000, FILES // 8))]
+        for agent in agents:
+            agent.sendall(request[-1:])
+        self.assertEqual({status_of(agent) for agent in agents}, {200})
+        self.assertEqual(len(self.records("agents")), len(agents))
 
 
 if __name__ == "__main__":
