@@ -519,7 +519,8 @@ TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
     return world.gaps.size();
   };
   world.world.cluster.shard(world.app, 1).damaged_to = Offset(1);
-  EXPECT_EQ(gaps_in_last(5), 0U);
+  // The clock stands still, so the only record of shard 2 is among the first of the merged order.
+  EXPECT_EQ(gaps_in_last(4), 0U);
   EXPECT_EQ(gaps_in_last(6), 1U);
   // No readable record of this shard is among the last.
   world.world.cluster.shard(world.app, 2).damaged_to = Offset(1);
