@@ -92,7 +92,8 @@ def check_curl(address, authority, user, key):
     expect('"records":300000' in told.stdout, f"a large body: {told.stdout}{told.stderr}")
     told = curl("--cacert", authority, "--user", f"{user}:{key}",
                 address + "/v1/streams/shop/records")
-    expect(told.stdout.count("\n") == 300002, f"a large reply has {told.stdout.count(chr(10))} lines")
+    expect(told.stdout.count("\n") == 300002,
+           f"a large reply has {told.stdout.count(chr(10))} lines: {told.stderr}")
     port = address.rpartition(":")[2]
     wrong = curl("--cacert", authority, "--resolve", f"evil.example:{port}:127.0.0.1",
                  f"https://evil.example:{port}/livez")
