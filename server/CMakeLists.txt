@@ -74,7 +74,7 @@ lignum_library(lignum_group
     snapshot/snapshot_sender.cc
     router.cc
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
-    lignum_wire_schema fmt::fmt)
+    lignum_wire lignum_wire_schema fmt::fmt)
 
 # Queries and counts on the records of a shard, with finders where there are some.
 lignum_library(lignum_search
