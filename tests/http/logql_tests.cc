@@ -448,7 +448,7 @@ TEST(Logql, RefusesTheRestByName) {
            {"count_over_time({}[1m][1m])", "')'"},
            {"count_over_time({}[1m] offset 5)", "offset 1h"},
            {"sum(count_over_time({}[1h]) offset 1h)", "directly follows the range"},
-           {"rate({}[1h] | json offset 1h)", "directly follows the range"},
+           {"rate({}[1h] |= `a` offset 1h)", "directly follows the range"},
            {"rate({}[1h]) offset 1h", "directly follows the range"},
            {"count_over_time({} | unwrap a [1m])", "takes no '| unwrap"},
            {"sum_over_time({}[1m])", "needs '| unwrap"},
