@@ -75,7 +75,8 @@ void ShardWalk::add(const Entry& batch) {
   }
   step.next = header.base_offset + header.record_count;
   step.last_append = header.append_time;
-  step.stated.set_event_lead_us(std::max(step.stated.event_lead_us(), event_lead(header)));
+  step.stated.set_event_lead_us(
+      std::max(step.stated.event_lead_us(), event_lead(header.event_time_max, header.append_time)));
   meet(header.shard, step);
 }
 

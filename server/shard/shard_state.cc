@@ -106,7 +106,8 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
       entry.payload.bytes());
   shard.next = shard.next + header.record_count;
   shard.last_append = header.append_time;
-  shard.event_lead = std::max(shard.event_lead, event_lead(header));
+  shard.event_lead =
+      std::max(shard.event_lead, event_lead(header.event_time_max, header.append_time));
   newest_batch_ = header.append_time;
   changed_shards_.insert(header.shard);
   const auto producer = parsed->producer();

@@ -7,15 +7,13 @@
 #include <limits>
 
 #include "raft/base/types.h"
-#include "raft/entry.h"
 
 namespace lignum {
 
 // In microseconds. Negative if all records of the batch are older than its append time.
-[[nodiscard]] inline TimeUs event_lead(const EntryHeader& batch) {
+[[nodiscard]] inline TimeUs event_lead(TimeMs event_time_max, TimeUs append_time) {
   constexpr TimeMs kMax = std::numeric_limits<TimeUs>::max() / 1000;
-  return std::clamp<TimeMs>(batch.event_time_max, 0, kMax) * 1000 -
-         std::max<TimeUs>(batch.append_time, 0);
+  return std::clamp<TimeMs>(event_time_max, 0, kMax) * 1000 - std::max<TimeUs>(append_time, 0);
 }
 
 }  // namespace lignum

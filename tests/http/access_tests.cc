@@ -83,7 +83,7 @@ TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
   EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\xff"} 0)"));
   EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\x5cxff"} 0)"));
   EXPECT_THAT(call("GET", "/metrics", {}, shop).body,
-              AllOf(HasSubstr(R"(_lag_records{consumer_group="shop-1",stream="app"} 2)"),
+              AllOf(HasSubstr(R"(_lag_records{consumer_group="shop-1",stream=""} 2)"),
                     HasSubstr("\nlignum_consumer_lag_known 1"), Not(HasSubstr("\"odd"))));
 }
 

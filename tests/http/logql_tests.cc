@@ -473,6 +473,9 @@ TEST(Logql, RefusesTheRestByName) {
     EXPECT_TRUE(query.error().message().contains(reason))
         << logql << ": " << query.error().message();
   }
+}
+
+TEST(Logql, SaysWhereAnErrorIs) {
   EXPECT_EQ(read_logql("{} | duration > 10q").error().message(),
             "LogQL, at the end: a text in quotes, a number, a duration or a size comes here");
 }

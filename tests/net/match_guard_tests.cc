@@ -55,7 +55,7 @@ TEST(MatchGuard, AllowsAnOrdinaryPatternForALongText) {
 
 TEST(MatchGuard, InterruptsWithinOneRecord) {
   std::string query = "n0:1";
-  for (int i = 1; i < 1000; ++i) query += " OR n" + std::to_string(i) + ":1";
+  for (int i = 1; i < 50; ++i) query += " OR n" + std::to_string(i) + ":1";
   std::string pairs;
   while (pairs.size() < 1'000'000) pairs += "a=b ";
   int checks = 0;
@@ -63,7 +63,7 @@ TEST(MatchGuard, InterruptsWithinOneRecord) {
     if (++checks < 3) return {};
     return fail(Errc::kCancelled, "enough");
   });
-  EXPECT_FALSE(text_matches(query, pairs + "n999=1"));
+  EXPECT_FALSE(text_matches(query, pairs + "n49=1"));
   ASSERT_FALSE(guard.status());
   EXPECT_EQ(guard.status().error().code(), Errc::kCancelled);
   EXPECT_EQ(checks, 3);

@@ -66,8 +66,8 @@ TEST_F(LoggingTest, LinesThatNobodyReadsAreCountedAndHoldNothingUp) {
 
 TEST_F(LoggingTest, ALineLongerThanThePipeIsCutAndTheNextBeginsAnew) {
   Logging logging({.format = LogFormat::kHuman, .fd = ends[1]});
-  const int room = ::fcntl(ends[1], F_SETPIPE_SZ, 4096);
-  if (room != 4096) GTEST_SKIP() << "the smallest pipe takes every line";
+  const int room = ::fcntl(ends[1], F_SETPIPE_SZ, 8192);
+  if (room != 8192) GTEST_SKIP() << "the smallest pipe takes every line";
   logging.write(Severity::kInfo, std::string(Logging::kTextBytesMax, 'x'));
   EXPECT_THAT(read_pipe(), Not(HasSubstr("\n")));
   logging.write(Severity::kInfo, "next");
