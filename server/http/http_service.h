@@ -1,10 +1,8 @@
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "raft/base/error.h"
 #include "server/http/gate.h"
@@ -30,10 +28,8 @@ class HttpService {
     const Latencies& latencies;
     Strangers& strangers;
     AccessLog& log;
-    // The names of this node; see Gate.
-    std::vector<std::string> host_names;
-    // The setting limits.query_time; see QueryWatch.
-    std::chrono::milliseconds query_time;
+    // The setting tls.names; see Gate.
+    std::string host_names;
   };
 
   explicit HttpService(Parts parts);
@@ -45,8 +41,7 @@ class HttpService {
   // kUnavailable if the address cannot be listened on.
   [[nodiscard]] Result<void> start();
   [[nodiscard]] std::uint16_t port() const;
-  // Called every second. Refreshes what /readyz reports; and the first user changes how the node
-  // asks itself.
+  // Called every few seconds: the first user changes how the node asks itself.
   void on_tick();
   // Ends all requests, and waits for that. The node must still serve.
   void stop();

@@ -1,5 +1,6 @@
-#include <string_view>
+#include <string>
 
+#include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/routes.h"
 
@@ -21,16 +22,15 @@ extern const char lignum_page_end;  // NOLINT(readability-identifier-naming): a 
 
 namespace lignum::server::http {
 
-Reply show_page() {
+Replied show_page(const Backend& /*backend*/, Exchange& /*exchange*/) {
   return Reply{.type = "text/html; charset=utf-8",
-               .body = {},
+               .body = std::string(&lignum_page, &lignum_page_end),
                .headers = {{"Cache-Control", "no-cache"},
                            {"X-Content-Type-Options", "nosniff"},
                            {"Content-Security-Policy",
                             "default-src 'none'; style-src 'unsafe-inline'; script-src "
                             "'unsafe-inline'; connect-src 'self'; img-src data:; frame-ancestors "
-                            "'none'"}},
-               .static_body = std::string_view(&lignum_page, &lignum_page_end)};
+                            "'none'"}}};
 }
 
 }  // namespace lignum::server::http

@@ -11,7 +11,6 @@
 #include "server/access/access_table.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/readiness.h"
 #include "server/http/request.h"
 
 namespace lignum::server::http {
@@ -51,11 +50,12 @@ using Replied = Result<std::optional<Reply>>;
 [[nodiscard]] Replied answer_loki_index(const Backend& backend, Exchange& exchange);
 // GET /v1/cluster
 [[nodiscard]] Replied show_cluster(const Backend& backend, Exchange& exchange);
-// GET /metrics
+// GET /livez, /readyz, /metrics
+[[nodiscard]] Replied show_alive(const Backend& backend, Exchange& exchange);
+[[nodiscard]] Replied show_ready(const Backend& backend, Exchange& exchange);
 [[nodiscard]] Replied show_metrics(const Backend& backend, Exchange& exchange);
-
-// GET /. Runs on the I/O thread.
-[[nodiscard]] Reply show_page();
+// GET /
+[[nodiscard]] Replied show_page(const Backend& backend, Exchange& exchange);
 
 struct Route {
   std::string_view method;
@@ -64,7 +64,6 @@ struct Route {
   // What its callers need before anything else. What the handler does for them may need rights on
   // streams, which are checked where it is done (UserClient).
   Right right;
-  // Null if the I/O thread answers: see serve_public().
   Replied (*handler)(const Backend&, Exchange&);
 };
 
@@ -75,16 +74,8 @@ struct Route {
 // All addresses that there are.
 [[nodiscard]] std::span<const Route> routes();
 
-// What a request needs, whoever sends it. A live tail needs kRead, for any stream.
+// What a request needs, whoever sends it.
 [[nodiscard]] Right right_for(const Request& request);
-
-// True if the request is a live tail.
-[[nodiscard]] bool is_follow(const Request& request);
-
-// Answers the requests for the page and the probes, and returns nothing for others. `logged_in`:
-// the caller may see why the node is not ready. Never blocks.
-[[nodiscard]] std::optional<Reply> serve_public(const Request& request, const Readiness& readiness,
-                                                bool logged_in);
 
 // Finds the handler of a request, and replies with what it returns. Called on a worker thread.
 void serve(const Backend& backend, Exchange& exchange);

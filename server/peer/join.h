@@ -23,9 +23,8 @@ struct Joined {
   BootstrapOptions bootstrap;
   // host:port of the members.
   std::vector<std::pair<NodeId, std::string>> addresses;
-  // If the node has joined without a token: the member's token file, and the cluster's public key.
-  std::string token_file{};
-  std::string cluster_key{};
+  // What the node must keep in its data directory; empty if the cluster has none yet.
+  std::string token{};
 };
 
 struct JoinOptions {
@@ -35,9 +34,9 @@ struct JoinOptions {
   // reached there and is lost.
   std::string address;
   // The cluster's token. Not needed while the cluster has no users, if the member serves only this
-  // machine: it names its token file then.
+  // machine: it tells the token then.
   std::string token;
-  // Allows plain text to another machine.
+  // A member of an older version, which does not encrypt, may be shown the token in plain text.
   bool insecure = false;
   // The incarnation of a node that never asked before.
   NodeIncarnation fresh;

@@ -15,7 +15,6 @@
 #include "server/http/formats/sent_record.h"
 #include "storage/format/level.h"
 #include "tests/http/bodies.h"
-#include "tests/http/limited_memory.h"
 #include "tests/http/sdk_bodies.h"
 
 namespace lignum::server::http {
@@ -219,9 +218,8 @@ TEST(OtlpLogs, TakesTheNamesOf2021) {
 TEST(OtlpLogs, LimitsTheMemoryOfTheRecords) {
   // Each of the small records has the large attribute of the resource.
   const std::string resource = field(1, pair("big", text_value(std::string(1 << 20, 'x'))));
-  LimitedMemory memory(std::size_t{32} << 20U);
   const auto records = read_otlp_logs(request(resource, "", std::vector<std::string>(1000)),
-                                      Encoding::kProtobuf, std::nullopt, memory.meter);
+                                      Encoding::kProtobuf, std::nullopt);
   ASSERT_FALSE(records);
   EXPECT_EQ(records.error().code(), Errc::kTooLarge);
 }
@@ -417,9 +415,8 @@ TEST(OtlpLogs, KeepsWhatItUnderstandsAndCountsTheRest) {
 
 TEST(OtlpLogs, LimitsTheMemoryOfJson) {
   std::string body = "{\"a\":[0";
-  while (body.size() < std::size_t{4} << 20U) body += ",0,0,0,0,0,0,0,0";
-  LimitedMemory memory(std::size_t{32} << 20U);
-  const auto records = read_otlp_logs(body + "]}", Encoding::kJson, std::nullopt, memory.meter);
+  while (body.size() < std::size_t{60} << 20U) body += ",0,0,0,0,0,0,0,0";
+  const auto records = read_otlp_logs(body + "]}", Encoding::kJson, std::nullopt);
   ASSERT_FALSE(records);
   EXPECT_EQ(records.error().code(), Errc::kTooLarge);
 }

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/sent_record.h"
 
@@ -37,8 +36,7 @@ struct OtlpLogRecord {
 class OtlpRecords {
  public:
   // `stream` is used for all records. Without it, the resource's service.name is.
-  OtlpRecords(std::optional<std::string_view> stream, net::MemoryMeter& memory)
-      : chosen_stream_(stream), records_(memory) {}
+  explicit OtlpRecords(std::optional<std::string_view> stream) : chosen_stream_(stream) {}
 
   void begin_resource(std::vector<Field> attributes);
   // The scope is usually named like the logger: its name becomes otel.scope.name.
@@ -51,7 +49,6 @@ class OtlpRecords {
   // See SentRecords.
   void refuse(std::string why, std::uint64_t records) { records_.refuse(std::move(why), records); }
   [[nodiscard]] bool full() const { return records_.full(); }
-  [[nodiscard]] net::MemoryMeter& memory() const { return records_.memory(); }
   [[nodiscard]] Result<SentBatch> take() &&;
 
  private:
