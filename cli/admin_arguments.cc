@@ -5,6 +5,7 @@
 #include <CLI/App.hpp>
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -12,6 +13,7 @@
 #include <ranges>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -75,6 +77,28 @@ void declare_settings(CLI::App* verb, UserArguments& words) {
   verb->add_option("--write-rate", words.write_rate,
                    "Limit on each node, such as 10MiB/s, or 'unlimited'");
   verb->add_option("--read-rate", words.read_rate, "The same for reading");
+  verb->add_option("--search-cpu", words.search_cpu,
+                   "CPU for searches on each node: 50% (of a core), or 'unlimited'");
+  verb->add_option("--max-shards", words.max_shards,
+                   "Shards in all streams that the user creates (default: 10000)");
+}
+
+std::optional<std::uint32_t> whole_number(std::string_view text) {
+  std::uint32_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+// Returns percent of one core for "50%", and 0 for "unlimited".
+Result<std::uint32_t> parse_search_cpu(std::string_view text) {
+  if (text == "unlimited") return 0;
+  const auto percent = whole_number(text.substr(0, text.size() - 1));
+  if (text.ends_with('%') && percent && *percent > 0) return *percent;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--search-cpu: '{}' must be a share of one core such as 50% or 200%, or "
+                          "'unlimited'",
+                          text));
 }
 
 Result<UserSettings> settings_of(const UserArguments& words) {
@@ -88,6 +112,15 @@ Result<UserSettings> settings_of(const UserArguments& words) {
   TRY_ASSIGN(read_rate, rate_flag("--read-rate", words.read_rate));
   settings.write_rate = write_rate;
   settings.read_rate = read_rate;
+  if (words.search_cpu) {
+    TRY_ASSIGN(percent, parse_search_cpu(*words.search_cpu));
+    settings.search_cpu = percent;
+  }
+  if (words.max_shards) settings.max_shards = whole_number(*words.max_shards);
+  if (words.max_shards && !settings.max_shards) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--max-shards: '{}' must be a number, such as 500", *words.max_shards));
+  }
   return settings;
 }
 
@@ -98,11 +131,12 @@ Result<Verb> set_options(const UserArguments& words, UserSettings settings) {
     options.revoked.push_back(std::move(rule));
   }
   const bool changes = !options.settings.rules.empty() || !options.revoked.empty() ||
-                       options.settings.write_rate || options.settings.read_rate;
+                       options.settings.write_rate || options.settings.read_rate ||
+                       options.settings.search_cpu || options.settings.max_shards;
   if (changes) return options;
   return fail(Errc::kInvalidArgument,
               "nothing to change: add a right (--read, --write, --manage, --group, --admin), "
-              "--revoke or a rate");
+              "--revoke or a limit");
 }
 
 Result<Verb> key_verb(const CLI::App& key, const UserArguments& words) {
@@ -233,7 +267,15 @@ void BackupArguments::declare(CLI::App& app) {
        {create, add_verb("ls", "List the backups: when, how large, complete or not"),
         add_verb("verify", "Read every backup and check that it can be restored")}) {
     verb->add_option("-o,--output", output, "table or json [table]");
+    verb->add_option("--key-file", keys.key_file, "File with backup keys; the first one encrypts")
+        // An unset shell variable must not turn encryption off.
+        ->check([](const std::string& path) { return path.empty() ? "it is empty" : ""; });
+    if (verb == create) continue;
+    verb->add_option("--cluster-key", keys.clusters,
+                     "Also trust backups that this public key signed; may be repeated")
+        ->allow_extra_args(false);
   }
+  backup->add_subcommand("key", "Print a new key for encrypting backups");
   CLI::App* remove = add_verb("rm", "Delete all backups of one cluster");
   remove->add_option("CLUSTER", cluster, "Its id, as 'logctl backup ls' shows it")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
@@ -242,11 +284,13 @@ void BackupArguments::declare(CLI::App& app) {
 Result<Verb> BackupArguments::verb(const CLI::App& backup) const {
   TRY_ASSIGN(format, parse_list_format(output));
   const std::string& name = backup.get_subcommands().front()->get_name();
-  if (name == "ls") return BackupListOptions{.url = url, .format = format};
-  if (name == "verify") return BackupVerifyOptions{.url = url, .format = format};
+  if (name == "ls") return BackupListOptions{.url = url, .keys = keys, .format = format};
+  if (name == "verify") return BackupVerifyOptions{.url = url, .keys = keys, .format = format};
+  if (name == "key") return BackupKeyOptions{};
   if (name == "rm") return BackupRemoveOptions{.url = url, .cluster = cluster, .yes = yes};
   TRY_ASSIGN(bytes, rate_flag("--rate", rate));
-  BackupCreateOptions options{.url = url, .rate = bytes, .keep = {}, .format = format};
+  BackupCreateOptions options{
+      .url = url, .key_file = keys.key_file, .rate = bytes, .keep = {}, .format = format};
   if (keep) {
     TRY_ASSIGN(duration, flag_value("--keep", parse_wait(*keep)));
     options.keep = duration;

@@ -25,7 +25,7 @@ struct UserArguments {
   bool admin = false;
   std::vector<std::string> read, write, manage, group;
   std::vector<std::string> revoked;
-  std::optional<std::string> write_rate, read_rate;
+  std::optional<std::string> write_rate, read_rate, search_cpu, max_shards;
   std::string key;
   bool yes = false;
   std::string output = "table";
@@ -49,6 +49,7 @@ struct BackupArguments {
   std::string output = "table";
   std::optional<std::string> rate;
   std::optional<std::string> keep;
+  BackupReadKeys keys;
   std::string cluster;
   bool yes = false;
 

@@ -321,9 +321,20 @@ class Appender final : AppendListener {
     TRY_ASSIGN(taken, intake_.take(item));
     notes_.note(taken, place(file, items.number()));
     tell_progress();
-    for (const Record& record : taken.records) TRY(send(record, file, items.number()));
+    for (const Record& record : taken.records) {
+      TRY(check_shard(record));
+      TRY(send(record, file, items.number()));
+    }
     if (options_.tee) copy(item, items);
     return {};
+  }
+
+  [[nodiscard]] Result<void> check_shard(const Record& record) const {
+    if (!record.shard || record.shard->value() < report_.shards) return {};
+    return fail(Errc::kNotFound,
+                fmt::format("stream {} has no shard {}; --keep-shards needs a stream with as many "
+                            "shards as the original",
+                            options_.stream, record.shard->value()));
   }
 
   // A record of a file has failed, so nothing more is appended.

@@ -164,6 +164,19 @@ Result<void> name_levels(const AppendArguments& arguments, intake::InputOptions&
                                                   *arguments.levels, records::kScaleNames));
 }
 
+Result<void> check_keep_shards(const AppendArguments& arguments) {
+  if (!arguments.options.input.keep_shards) return {};
+  if (!arguments.records) return fail(Errc::kInvalidArgument, "--keep-shards needs --records");
+  if (arguments.expect_offset) {
+    return fail(Errc::kInvalidArgument,
+                "--keep-shards and --expect-offset cannot be used together");
+  }
+  if (!arguments.options.create) return {};
+  return fail(Errc::kInvalidArgument,
+              "--keep-shards and --create cannot be used together; create the stream with the "
+              "original's number of shards first");
+}
+
 // The fields and the key of every record must leave room for its value.
 Result<void> check_common_parts(const intake::InputOptions& input) {
   constexpr std::size_t kBytesMax = kRecordBytesMax / 4;
@@ -193,6 +206,8 @@ void AppendArguments::declare_flags(CLI::App* verb) {
                  "Each line is a JSON object: message, level and time are "
                  "taken from it, other members become fields");
   verb->add_flag("--records", records, "Each line is a record as printed by 'read -o json'");
+  verb->add_flag("--keep-shards", options.input.keep_shards,
+                 "With --records: append each record to the shard that it was read from");
   verb->add_flag("--strict", options.input.strict,
                  "Stop at the first line that cannot be parsed or is over 1 MiB");
   verb->add_flag("--syslog", options.input.syslog, "Lines begin with a syslog <PRI>");
@@ -242,6 +257,7 @@ Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind u
   }
   if (options.files.empty()) options.files = {"-"};
   if (!arguments.key.empty()) options.input.key = arguments.key;
+  TRY(check_keep_shards(arguments));
   TRY(name_members(arguments, options.input));
   TRY(name_levels(arguments, options.input));
   if (!arguments.level.empty()) {
@@ -276,9 +292,9 @@ Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind u
 namespace {
 
 // The records of an agent are in one shard, and each is kept whatever it looks like.
-constexpr std::array<const char*, 10> kOnlyForAppend = {
-    "--null",  "--records", "--strict",   "--key-field", "--expect-offset",
-    "--batch", "--linger",  "--deadline", "--tee",       "--output"};
+constexpr std::array<const char*, 11> kOnlyForAppend = {
+    "--null",  "--records", "--keep-shards", "--strict", "--key-field", "--expect-offset",
+    "--batch", "--linger",  "--deadline",    "--tee",    "--output"};
 
 // So that one can tell the machines apart that append to a stream.
 void add_host(intake::InputOptions& input) {

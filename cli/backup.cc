@@ -20,19 +20,23 @@
 #include <utility>
 #include <vector>
 
+#include "cli/cluster_access.h"
 #include "cli/exit_code.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_expiry.h"
 #include "net/backup/backup_folder.h"
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_run.h"
 #include "net/backup/backup_store.h"
+#include "net/backup/key_file.h"
 #include "net/backup/live_backup.h"
 #include "net/backup/store_url.h"
 #include "net/client/client.h"
 #include "net/proto/backup.pb.h"
 #include "net/text/quantity_text.h"
+#include "net/tls/cluster_keys.h"
 #include "net/wire/succession.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -72,6 +76,25 @@ Result<std::unique_ptr<net::BackupStore>> open_for_reading(Terminal& terminal,
   return store;
 }
 
+// Collects the keys of the flags, and the cluster keys of the login or token.
+Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const BackupReadKeys& given) {
+  if (!std::ranges::all_of(given.clusters, net::is_public_key)) {
+    return fail(Errc::kInvalidArgument,
+                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' "
+                "of a login line");
+  }
+  TRY_ASSIGN(encryption, net::read_backup_keys(given.key_file));
+  net::BackupKeys keys{.clusters = given.clusters, .encryption = std::move(encryption)};
+  const ClusterAccess& access = global.access;
+  if (access.login)
+    std::ranges::copy(access.login->cluster_keys, std::back_inserter(keys.clusters));
+  if (!access.token.empty()) {
+    TRY_ASSIGN(cluster, net::ClusterKeys::derive(access.token));
+    keys.clusters.push_back(cluster->public_key());
+  }
+  return keys;
+}
+
 json::object to_json(const std::string& name, const schema::BackupRecord& backup) {
   return {{"cluster", net::cluster_name(backup.cluster_id())},
           {"name", name},
@@ -81,6 +104,8 @@ json::object to_json(const std::string& name, const schema::BackupRecord& backup
           {"bytes", backup.bytes()},
           {"complete", net::is_complete(backup)},
           {"missing", net::missing_in(backup)},
+          {"cluster_key", backup.cluster_key()},
+          {"key_id", backup.key_id().empty() ? json::value() : json::value(backup.key_id())},
           {"locked_until", backup.locked_until_us() == 0
                                ? json::value()
                                : json::value(rfc3339(backup.locked_until_us(), Zone::kUtc))}};
@@ -158,9 +183,24 @@ struct Listing {
   bool damaged = false;
 };
 
-std::string backup_state(const net::StoredObject& file, const std::string& missing) {
+std::string backup_state(const net::StoredObject& file, const schema::BackupRecord& backup) {
+  const std::string missing = net::missing_in(backup);
   return (file.deleted ? "deleted, but its versions are " : "") +
-         (missing.empty() ? "complete" : "INCOMPLETE: " + missing);
+         (missing.empty() ? "complete" : "INCOMPLETE: " + missing) +
+         (backup.key_id().empty() ? "" : ", encrypted with key " + backup.key_id());
+}
+
+// Lists a backup that the keys refuse. Its objects are not read.
+void list_unverified(const net::BackupFolder& folder, const std::string& name,
+                     const schema::BackupRecord& backup, Zone zone, Listing& listing) {
+  const std::string why = folder.keys().check(backup).error().message();
+  listing.table.add({rfc3339(backup.moment_us(), zone), grouped(backup.streams()),
+                     grouped(backup.records()), human_bytes(backup.bytes()), "-", folder.cluster(),
+                     "UNVERIFIED: " + why});
+  json::object line = to_json(name, backup);
+  line["authenticated"] = false;
+  line["unverified"] = why;
+  listing.lines += json::serialize(line) + "\n";
 }
 
 Result<void> list_damaged(net::BackupFolder& folder, const std::string& name,
@@ -186,6 +226,10 @@ Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing
   net::PresenceCheck presence(folder);
   for (const auto& [name, file] : files | std::views::reverse) {
     const auto backup = folder.backup(name);
+    if (backup && !folder.keys().check(*backup)) {
+      list_unverified(folder, name, *backup, zone, listing);
+      continue;
+    }
     const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
     if (!present) {
       if (!net::is_damage(present.error())) return present;
@@ -194,8 +238,7 @@ Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing
     }
     if (!speed) speed.emplace(folder, *backup);
     const std::chrono::seconds time = speed->time_for(*backup);
-    const std::string missing = net::missing_in(*backup);
-    if (name == files.rbegin()->first && !missing.empty()) {
+    if (name == files.rbegin()->first && !net::is_complete(*backup)) {
       listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
                                       folder.cluster());
     }
@@ -205,14 +248,36 @@ Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing
     listing.table.add(
         {rfc3339(backup->moment_us(), zone), grouped(backup->streams()), grouped(backup->records()),
          human_bytes(backup->bytes()), "~" + human_duration(time),
-         folder.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, missing)});
+         folder.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
     json::object line = to_json(name, *backup);
     line["restore_seconds"] = time.count();
+    line["authenticated"] = !folder.keys().empty();
     line["replaced"] = replaced;
     line["deleted"] = file.deleted;
     listing.lines += json::serialize(line) + "\n";
   }
   return {};
+}
+
+void print_check(Terminal& terminal, ListFormat format, const net::BackupCheck& found,
+                 const net::BackupKeys& keys) {
+  if (format == ListFormat::kJson) {
+    const json::object line{
+        {"backups", found.backups},
+        {"objects", found.objects},
+        {"bytes", found.bytes},
+        {"authenticated", !keys.empty() && found.unverified.empty()},
+        {"damage", json::array(found.damage.begin(), found.damage.end())},
+        {"unverified", json::array(found.unverified.begin(), found.unverified.end())},
+        {"incomplete", json::array(found.incomplete.begin(), found.incomplete.end())}};
+    return terminal.data(json::serialize(line) + "\n");
+  }
+  for (const std::string& damage : found.damage) terminal.data("DAMAGED: " + damage + "\n");
+  for (const std::string& why : found.unverified) terminal.data("UNVERIFIED: " + why + "\n");
+  for (const std::string& lack : found.incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
+  terminal.data(fmt::format("{} of {} backups can be restored ({} read)\n",
+                            found.backups - found.damage.size() - found.unverified.size(),
+                            found.backups, human_bytes(found.bytes)));
 }
 
 }  // namespace
@@ -221,6 +286,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
                                    const BackupCreateOptions& options,
                                    const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(store, net::open_store(options.url, interrupted));
+  TRY_ASSIGN(keys, net::read_backup_keys(options.key_file));
   ClientOptions access = global.access.client();
   access.name = "logctl backup";
   access.connect_timeout = global.timeout;
@@ -229,7 +295,8 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   const auto outcome = net::make_live_backup({.cluster = std::move(access),
                                               .rate = options.rate.value_or(net::kBackupRate),
                                               .meter = meter,
-                                              .stop = interrupted},
+                                              .stop = interrupted,
+                                              .keys = keys},
                                              *store);
   if (!outcome && interrupted) {
     terminal.status("interrupted; the next 'logctl backup create' continues");
@@ -240,7 +307,8 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   if (!outcome->complete()) return ExitCode::kUnhealthy;
   if (!options.keep) return ExitCode::kOk;
   terminal.flush();
-  net::BackupFolder folder(*store, net::cluster_name(outcome->backup.cluster_id()));
+  net::BackupFolder folder(*store, net::cluster_name(outcome->backup.cluster_id()),
+                           {.encryption = keys});
   const auto expired =
       net::expire_backups(folder, outcome->name, std::chrono::microseconds(*options.keep).count());
   // The exit code is about the new backup.
@@ -253,12 +321,13 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
 Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
                                  const BackupListOptions& options,
                                  const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
   Listing listing;
   std::ranges::transform(clusters, std::back_inserter(listing.ids), net::cluster_id);
   for (const std::string& cluster : clusters) {
-    net::BackupFolder folder(*store, cluster);
+    net::BackupFolder folder(*store, cluster, keys);
     TRY(list_cluster(folder, global.zone, listing));
   }
   if (listing.lines.empty()) return no_backup(options.url);
@@ -267,41 +336,50 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
   return listing.damaged ? ExitCode::kLocal : ExitCode::kOk;
 }
 
-Result<ExitCode> run_backup_verify(Terminal& terminal, const BackupVerifyOptions& options,
+Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& global,
+                                   const BackupVerifyOptions& options,
                                    const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
   net::ProgressMeter meter = meter_on(terminal, "read");
-  const auto found = net::check_backups(*store, [&](const net::BackupCheck& so_far) {
+  const auto progress = [&](const net::BackupCheck& so_far) {
     meter.update(so_far.bytes,
                  static_cast<double>(so_far.bytes) /
                      static_cast<double>(std::max<std::uint64_t>(so_far.bytes_stored, 1)));
     return check_interrupted(interrupted);
-  });
+  };
+  const auto found = net::check_backups(*store, progress, keys);
   if (!found && interrupted) return ExitCode::kInterrupted;
   TRY(found);
   if (found->backups == 0) return no_backup(options.url);
-  if (options.format == ListFormat::kJson) {
-    const json::object line{
-        {"backups", found->backups},
-        {"objects", found->objects},
-        {"bytes", found->bytes},
-        {"damage", json::array(found->damage.begin(), found->damage.end())},
-        {"incomplete", json::array(found->incomplete.begin(), found->incomplete.end())}};
-    terminal.data(json::serialize(line) + "\n");
-  } else {
-    for (const std::string& damage : found->damage) terminal.data("DAMAGED: " + damage + "\n");
-    for (const std::string& lack : found->incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
-    terminal.data(fmt::format("{} of {} backups can be restored ({} read)\n",
-                              found->backups - found->damage.size(), found->backups,
-                              human_bytes(found->bytes)));
+  print_check(terminal, options.format, *found, keys);
+  terminal.flush();
+  if (keys.empty()) {
+    terminal.status(
+        "warning: the backups are not authenticated, so a forged one would pass; log in, or add "
+        "--token-file or --cluster-key");
   }
-  if (found->damage.empty())
-    return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
+  if (!found->unverified.empty()) {
+    terminal.status(
+        "encrypted backups need --key-file. Those of another cluster or an earlier token need "
+        "--cluster-key with the key from your own records; any other backup may be forged");
+  }
+  if (!found->damage.empty()) {
+    terminal.status(
+        "delete the damaged files, but not archived ones, and make a new backup: it copies them "
+        "again, if the cluster still has the records");
+  }
+  if (!found->damage.empty() || !found->unverified.empty()) return ExitCode::kLocal;
+  return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
+}
+
+ExitCode run_backup_key(Terminal& terminal) {
+  terminal.data(net::generate_backup_key());
   terminal.flush();
   terminal.status(
-      "delete the damaged files, but not archived ones, and make a new backup: it copies them "
-      "again, if the cluster still has the records");
-  return ExitCode::kLocal;
+      "keep a copy of this key away from the nodes and the backups: without it, the backups that "
+      "it encrypts cannot be restored");
+  return ExitCode::kOk;
 }
 
 Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions& options,

@@ -151,6 +151,11 @@ namespace {
 
 constexpr std::chrono::milliseconds kSettle{500};
 
+bool is_drained(const NodeView& node, const std::vector<NodeView>& nodes,
+                const std::vector<GroupView>& groups) {
+  return node.member.draining && groups_left(nodes, groups, node.member.node) == 0;
+}
+
 // The one thing that an operator wants to know.
 std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   const int spare = spare_nodes(groups);
@@ -161,12 +166,16 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupV
                         : ": too few of them answer, appends are refused");
   }
   if (spare > 0) return fmt::format("{}: can lose {} of them", count, spare);
-  const bool all_up = std::ranges::all_of(nodes, [](const auto& node) { return !!node.stat; });
+  const bool all_up = std::ranges::all_of(
+      nodes, [&](const NodeView& node) { return node.stat || is_drained(node, nodes, groups); });
   if (!all_up) return count + ": can lose no more; start those that do not answer";
   const auto staying =
       std::ranges::count_if(nodes, [](const auto& node) { return !node.member.draining; });
   if (staying > 2) {
     return count + ": can lose none yet; wait until all have copied the records";
+  }
+  if (staying == 1 && nodes.size() > 1) {
+    return count + ": can lose none; the cluster is shrinking to one node";
   }
   return fmt::format("{}: can lose none; start {} with 'logd --join HOST:PORT'", count,
                      staying == 1 ? "two more" : "a third");
@@ -206,6 +215,11 @@ std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Group
 std::string remarks(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
   std::string text;
   for (const std::string& line : wait_reasons(nodes, groups)) text += line + "\n";
+  for (const NodeView& node : nodes) {
+    if (!is_drained(node, nodes, groups)) continue;
+    text += fmt::format("node {0} is drained: {1}run 'logctl node remove {0}'\n",
+                        node.member.node.value(), node.stat ? "stop it, then " : "");
+  }
   for (const std::string& line : wrong_clocks(nodes)) {
     text += line + ": check the time service there (timedatectl)\n";
   }

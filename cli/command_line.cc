@@ -8,6 +8,7 @@
 #include <CLI/Formatter.hpp>
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <limits>
@@ -55,6 +56,7 @@ struct Words {
   std::optional<std::string> shards;
   std::optional<std::string> retention;
   std::optional<std::string> retention_bytes;
+  std::vector<std::string> config;
   StreamsDescribeOptions describe;
   StreamsSetOptions set;
   StreamsTrimOptions trim;
@@ -106,6 +108,12 @@ void declare_streams(CLI::App& app, Words& words) {
                      "Keep records this long, or 'forever' [the node's default: 7d]");
   create->add_option("--retention-bytes", words.retention_bytes,
                      "Keep at most this much, or 'unlimited'");
+  create
+      ->add_option("--config", words.config,
+                   "A Kafka topic setting, such as cleanup.policy=compact; may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
   create->footer(help::kStreamsCreate);
   with_output(create);
   with_output(streams->add_subcommand("ls", "List streams"));
@@ -265,6 +273,14 @@ Result<Verb> create_options(const Words& words) {
   TRY_ASSIGN(retention, retention_options(words));
   options.settings.retention = retention.retention;
   options.settings.retention_bytes = retention.retention_bytes;
+  for (const std::string& setting : words.config) {
+    const std::size_t equals = setting.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--config takes name=value, not '{}'", setting));
+    }
+    options.settings.config[setting.substr(0, equals)] = setting.substr(equals + 1);
+  }
   TRY_ASSIGN(format, parse_list_format(words.output));
   options.format = format;
   return options;

@@ -277,13 +277,18 @@ If a backup lacks records, the first line begins with INCOMPLETE, and the exit c
 'create' needs a cluster. Exit code 7 means damage.
 With the setting backup.to, logd makes a backup every day by itself. 'logd restore' brings it back.
 
+The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
+and those of --cluster-key. With --key-file, or the setting backup.key_file, a backup is also
+encrypted. Without that key it cannot be restored.
+
 S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL unless it is Amazon's:
 in the environment, or as lines NAME=VALUE in /etc/lignum/backup.env.
 
 Examples:
   logctl backup create /mnt/backup/lignum    # now, before an upgrade
   logctl backup ls s3://backups/lignum
-  logctl backup verify s3://backups/lignum   # on any machine)";
+  logctl backup verify s3://backups/lignum   # on any machine
+  (umask 077; logctl backup key > backup.key))";
 
 inline constexpr const char* kUsers = R"(
 As soon as there is a user, everybody has to log in. Without any login, the cluster's token allows

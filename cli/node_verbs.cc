@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
 #include <utility>
@@ -90,6 +91,42 @@ std::string disk_line(const NodeStat& stat) {
   return line;
 }
 
+json::object json_pool(const NodePoolStat& pool) {
+  json::array largest;
+  for (const NodePoolStat::Account& account : pool.largest) {
+    json::object entry{{"account", nullptr}, {"use", account.use}, {"used", account.used}};
+    if (!account.name.empty()) entry["account"] = account.name;
+    largest.push_back(std::move(entry));
+  }
+  return {{"pool", pool.name},
+          {"size", pool.size},
+          {"used", pool.used},
+          {"waiting", pool.waiting},
+          {"waits", pool.waits},
+          {"refusals", pool.refusals},
+          {"largest", std::move(largest)}};
+}
+
+std::string pool_table(const NodeStat& stat) {
+  constexpr std::size_t kAccountsMax = 3;
+  Table table({"POOL", "SIZE", "USED", "WAITING", "WAITS", "REFUSALS", "LARGEST ACCOUNTS"});
+  for (const NodePoolStat& pool : stat.pools) {
+    const auto amount = [&pool](std::uint64_t units) {
+      return pool.in_bytes ? human_bytes(units) : std::to_string(units);
+    };
+    std::string largest;
+    for (const NodePoolStat::Account& account : pool.largest | std::views::take(kAccountsMax)) {
+      largest += fmt::format("{}{} ({}) {}", largest.empty() ? "" : ", ",
+                             account.name.empty() ? "hidden" : account.name, account.use,
+                             amount(account.used));
+    }
+    table.add({pool.name, amount(pool.size), amount(pool.used), std::to_string(pool.waiting),
+               std::to_string(pool.waits), std::to_string(pool.refusals),
+               largest.empty() ? "-" : largest});
+  }
+  return table.text();
+}
+
 json::object json_stat(const NodeStat& stat) {
   json::object out;
   out["cluster"] = stat.cluster_id;
@@ -104,6 +141,9 @@ json::object json_stat(const NodeStat& stat) {
   out["connections"] = stat.connections;
   out["appended_records"] = stat.appended_records;
   out["appended_bytes"] = stat.appended_bytes;
+  json::array pools;
+  for (const NodePoolStat& pool : stat.pools) pools.push_back(json_pool(pool));
+  out["pools"] = std::move(pools);
   json::array groups;
   for (const NodeGroupStat& group : stat.groups) groups.push_back(json_group(group));
   out["groups"] = std::move(groups);
@@ -143,7 +183,7 @@ Outcome run_stat(Session& session, const StatOptions& options) {
                human_bytes(group.log_bytes), human_bytes(group.live_bytes),
                std::to_string(group.shards), state_of(group)});
   }
-  session.terminal.data(out + table.text());
+  session.terminal.data(out + pool_table(stat) + "\n" + table.text());
   return code;
 }
 
@@ -175,25 +215,6 @@ void print_moves(Terminal& terminal, const std::vector<ReplicaMove>& moves) {
     terminal.data(fmt::format("group {}: from node {} to node {}\n", move.group.value(),
                               move.from.value(), move.to.value()));
   }
-}
-
-// The number of groups that still need the node, as far as the nodes that answer say.
-std::size_t groups_left(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups,
-                        NodeId node) {
-  std::set<GroupId> left;
-  // Without a leader of group 0, the answers may be out of date.
-  if (groups.empty() || !groups.front().leader) left.insert(kMetaGroup);
-  for (const GroupView& group : groups) {
-    if (std::ranges::count(group.voter_nodes, node) > 0) left.insert(group.group);
-  }
-  for (const NodeView& view : nodes) {
-    if (!view.stat || view.member.node != node) continue;
-    // Its own replicas have to be deleted, too. It keeps that of group 0 as long as it is a member.
-    for (const NodeGroupStat& group : view.stat->groups) {
-      if (group.group != kMetaGroup) left.insert(group.group);
-    }
-  }
-  return left.size();
 }
 
 // A node that has just been stopped counts as running for another moment.
@@ -289,7 +310,10 @@ Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
       if (const auto removed = remove_when_silent(session, node); !removed) {
         return explained(removed.error(), "removed");
       }
-      session.terminal.status(fmt::format("node {} is removed", options.node));
+      session.terminal.status(
+          fmt::format("node {} is removed. Its disk still has the cluster's token: erase it, or "
+                      "rotate the token (docs/operating/access.md)",
+                      options.node));
       return ExitCode::kOk;
   }
   return ExitCode::kOk;

@@ -225,6 +225,9 @@ struct UserSettings {
   std::vector<AccessRule> rules;
   std::optional<std::uint64_t> write_rate;
   std::optional<std::uint64_t> read_rate;
+  // As in User.
+  std::optional<std::uint32_t> search_cpu;
+  std::optional<std::uint32_t> max_shards;
 };
 struct UsersAddOptions {
   std::string user;
@@ -261,20 +264,32 @@ struct WhoamiOptions {};
 // The URL of each is where the backups are.
 struct BackupCreateOptions {
   std::string url;
+  // The file of backup keys. Empty: the backup is not encrypted.
+  std::string key_file{};
   // Bytes of records per second; 0: no limit. Empty: the default.
   std::optional<std::uint64_t> rate;
   // Older backups are deleted afterwards. Empty: none.
   std::optional<std::chrono::milliseconds> keep;
   ListFormat format = ListFormat::kTable;
 };
+// The keys for reading backups, in addition to the cluster key of the login or token.
+struct BackupReadKeys {
+  // Public keys of trusted clusters.
+  std::vector<std::string> clusters;
+  // The file of backup keys; may be empty.
+  std::string key_file;
+};
 struct BackupListOptions {
   std::string url;
+  BackupReadKeys keys{};
   ListFormat format = ListFormat::kTable;
 };
 struct BackupVerifyOptions {
   std::string url;
+  BackupReadKeys keys{};
   ListFormat format = ListFormat::kTable;
 };
+struct BackupKeyOptions {};
 struct BackupRemoveOptions {
   std::string url;
   std::string cluster;
@@ -301,17 +316,19 @@ struct ContextOptions {
   ListFormat format = ListFormat::kTable;
 };
 
-using Verb = std::variant<
-    AppendOptions, FollowOptions, ReadOptions, CountOptions, StreamsCreateOptions,
-    StreamsListOptions, StreamsDescribeOptions, StreamsSetOptions, StreamsTrimOptions,
-    StreamsDeleteOptions, StatOptions, ClusterStatusOptions, ClusterWatchOptions,
-    ClusterVerifyOptions, NodeChangeOptions, GroupsAddOptions, LogLevelOptions, VersionOptions,
-    CompletionOptions, CompleteOptions, ContextOptions, BenchAppendOptions, BenchLimitOptions,
-    BenchReadOptions, VerifyOptions, UsersAddOptions, UsersSetOptions, UsersListOptions,
-    UsersRemoveOptions, KeyAddOptions, KeyRemoveOptions, LoginOptions, LogoutOptions, WhoamiOptions,
-    ClusterKeyOptions, BackupCreateOptions, BackupListOptions, BackupVerifyOptions,
-    BackupRemoveOptions, ConsumersListOptions, ConsumersDescribeOptions, ConsumersSeekOptions,
-    ConsumersDeleteOptions, ShardsListOptions, ShardsMoveOptions, BalanceOptions>;
+using Verb =
+    std::variant<AppendOptions, FollowOptions, ReadOptions, CountOptions, StreamsCreateOptions,
+                 StreamsListOptions, StreamsDescribeOptions, StreamsSetOptions, StreamsTrimOptions,
+                 StreamsDeleteOptions, StatOptions, ClusterStatusOptions, ClusterWatchOptions,
+                 ClusterVerifyOptions, NodeChangeOptions, GroupsAddOptions, LogLevelOptions,
+                 VersionOptions, CompletionOptions, CompleteOptions, ContextOptions,
+                 BenchAppendOptions, BenchLimitOptions, BenchReadOptions, VerifyOptions,
+                 UsersAddOptions, UsersSetOptions, UsersListOptions, UsersRemoveOptions,
+                 KeyAddOptions, KeyRemoveOptions, LoginOptions, LogoutOptions, WhoamiOptions,
+                 ClusterKeyOptions, BackupCreateOptions, BackupListOptions, BackupVerifyOptions,
+                 BackupKeyOptions, BackupRemoveOptions, ConsumersListOptions,
+                 ConsumersDescribeOptions, ConsumersSeekOptions, ConsumersDeleteOptions,
+                 ShardsListOptions, ShardsMoveOptions, BalanceOptions>;
 
 struct CommandLine {
   GlobalOptions global;

@@ -296,14 +296,11 @@ std::optional<Outcome> run_alone(Terminal& terminal, const GlobalOptions& global
                                [&](const VerifyOptions& o) -> std::optional<Outcome> {
                                  return run_verify(terminal, o);
                                },
-                               [&](const BackupListOptions& o) -> std::optional<Outcome> {
-                                 return run_backup_list(terminal, global, o, interrupted);
+                               [&](const BackupKeyOptions&) -> std::optional<Outcome> {
+                                 return run_backup_key(terminal);
                                },
                                [&](const BackupRemoveOptions& o) -> std::optional<Outcome> {
                                  return run_backup_remove(terminal, o, interrupted);
-                               },
-                               [&](const BackupVerifyOptions& o) -> std::optional<Outcome> {
-                                 return run_backup_verify(terminal, o, interrupted);
                                },
                                [&](const auto&) -> std::optional<Outcome> { return std::nullopt; }},
                     verb);
@@ -326,6 +323,12 @@ Outcome run(Terminal& terminal, CommandLine line) {
   }
   if (const auto* backup = std::get_if<BackupCreateOptions>(&line.verb)) {
     return run_backup_create(terminal, line.global, *backup, interrupted);
+  }
+  if (const auto* list = std::get_if<BackupListOptions>(&line.verb)) {
+    return run_backup_list(terminal, line.global, *list, interrupted);
+  }
+  if (const auto* verify = std::get_if<BackupVerifyOptions>(&line.verb)) {
+    return run_backup_verify(terminal, line.global, *verify, interrupted);
   }
   TRY_ASSIGN(client, connect(line.global, line.verb));
   Session session{

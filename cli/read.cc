@@ -440,10 +440,8 @@ void explain_counts(Session& session, const TailOptions& where, const query::Que
   if (tally.total() > 0) {
     std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
   }
-  if (const auto name = tally.missing_field(); name == by.field) {
-    session.terminal.status(missing_field_text(by.field, tally.other_fields()));
-  } else if (name) {
-    asked.push_back({.name = *name, .value = {}});
+  if (const auto name = tally.missing_field()) {
+    session.terminal.status(count_by_hint(session.client, where, *name, tally.other_fields()));
   }
   if (!by.of.empty() && tally.with_numbers() < tally.total()) {
     session.terminal.status(fmt::format("{} of {} records have no number in '{}'",

@@ -193,7 +193,7 @@ void start_since(TimeUs since, const ReadArguments& arguments, ReadOptions& opti
   options.start = {.kind = TailStart::Kind::kTime, .time = since};
   if (arguments.by == "append") return;
   options.event_since = since;
-  options.start.time = first_append_of(since);
+  options.start.by_event_time = true;
 }
 
 // Where --from points: an offset of one shard, or a time.
@@ -222,12 +222,14 @@ Result<void> start_at(std::string_view from, const ReadArguments& arguments, Tim
 Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
                     ReadOptions& options) {
   const bool has_since = options.start.kind == TailStart::Kind::kTime;
-  if (has_since && until < options.event_since.value_or(options.start.time)) {
+  if (has_since && until < options.start.time) {
     return fail(Errc::kInvalidArgument, "the end is before the beginning: exchange the two times");
   }
-  if (until == now) options.follow = false;
-  if (!options.follow && until >= now) return {};
-  if (options.follow || arguments.by == "append") options.until = until;
+  if (until == now) {
+    options.follow = false;
+    return {};
+  }
+  if (options.follow || (arguments.by == "append" && until < now)) options.until = until;
   if (arguments.by != "append") options.query += " " + until_text(until);
   return {};
 }

@@ -107,6 +107,8 @@ std::string describe(const User& user) {
   if (user.rules.empty()) text = fmt::format("user {} has no rights", user.name);
   if (user.write_rate > 0) text += "; writes at most " + rate_text(user.write_rate);
   if (user.read_rate > 0) text += "; reads at most " + rate_text(user.read_rate);
+  if (user.search_cpu > 0) text += fmt::format("; searches with {}% of a core", user.search_cpu);
+  if (user.max_shards) text += fmt::format("; creates at most {} shards", *user.max_shards);
   return text;
 }
 
@@ -126,6 +128,8 @@ json::object json_user(const User& user) {
   json::object out = {{"name", json::string(user.name)}, {"rights", std::move(rules)}};
   if (user.write_rate > 0) out["write_rate"] = user.write_rate;
   if (user.read_rate > 0) out["read_rate"] = user.read_rate;
+  if (user.search_cpu > 0) out["search_cpu"] = user.search_cpu;
+  if (user.max_shards) out["max_shards"] = *user.max_shards;
   out["keys"] = std::move(keys);
   return out;
 }
@@ -136,6 +140,14 @@ std::string time_of_use(const User::Key& key, Zone zone) {
   return key.used == 0 ? "never" : short_time(key.used, zone).substr(0, kMinutes);
 }
 
+// The rights, and then the limits that have no column.
+std::string rights_text(const User& user) {
+  std::string text = print_rules(user.rules);
+  if (user.search_cpu > 0) text += fmt::format("; search-cpu {}%", user.search_cpu);
+  if (user.max_shards) text += fmt::format("; max-shards {}", *user.max_shards);
+  return text;
+}
+
 // A row for each key; the rights come last, because they can be long.
 std::string table_of(const std::vector<User>& users, Zone zone) {
   Table table({"USER", "KEY", "LAST USED", "WRITES", "READS", "RIGHTS"});
@@ -143,7 +155,7 @@ std::string table_of(const std::vector<User>& users, Zone zone) {
     const bool locked_out = user.keys.empty();
     table.add({user.name, locked_out ? "none" : std::to_string(user.keys.front().number),
                locked_out ? "-" : time_of_use(user.keys.front(), zone), rate_text(user.write_rate),
-               rate_text(user.read_rate), print_rules(user.rules)});
+               rate_text(user.read_rate), rights_text(user)});
     for (const User::Key& key : user.keys | std::views::drop(1)) {
       table.add({"", std::to_string(key.number), time_of_use(key, zone)});
     }
@@ -159,9 +171,7 @@ std::string_view news_of_first_user(Session& session) {
            "login'.";
   }
   return "The nodes still serve everybody, because they run with --insecure. Give each program its "
-         "login, then restart them without it (docs/operating/cluster.md).\n"
-         "Older versions sent the cluster's token unencrypted. If strangers may have listened, "
-         "renew it.";
+         "login, then restart them without it (docs/operating/cluster.md).";
 }
 
 }  // namespace
@@ -172,6 +182,8 @@ Outcome run_users_add(Session& session, const UsersAddOptions& options) {
                   .rules = settings.rules,
                   .write_rate = settings.write_rate.value_or(0),
                   .read_rate = settings.read_rate.value_or(0),
+                  .search_cpu = settings.search_cpu.value_or(0),
+                  .max_shards = settings.max_shards,
                   .keys = {}};
   TRY_ASSIGN(users, session.client.list_users());
   const auto made = session.client.add_user(user);
@@ -200,6 +212,8 @@ Outcome run_users_set(Session& session, const UsersSetOptions& options) {
                     [](const AccessRule& rule) { return std::tie(rule.right, rule.names); });
   user.write_rate = options.settings.write_rate.value_or(user.write_rate);
   user.read_rate = options.settings.read_rate.value_or(user.read_rate);
+  user.search_cpu = options.settings.search_cpu.value_or(user.search_cpu);
+  if (options.settings.max_shards) user.max_shards = options.settings.max_shards;
   if (const auto changed = session.client.set_user(user); !changed) {
     return explain(changed.error(), change_of(user.name, "changed"));
   }

@@ -40,11 +40,15 @@ lignum_library(lignum_tls
 
 lignum_library(lignum_wire
   SOURCES
+    wire/budget.cc
     wire/buffers.cc
     wire/door.cc
+    wire/login_slots.cc
+    wire/memory_meter.cc
     wire/message.cc
     wire/rpc_session.cc
     wire/server_session.cc
+    wire/session_account.cc
     wire/succession.cc
   PUBLIC lignum_vocabulary lignum_wire_schema lignum_tls
   PRIVATE lignum_formats fmt::fmt)
@@ -56,6 +60,7 @@ lignum_library(lignum_query
     query/counting.cc
     query/json_text.cc
     query/logfmt.cc
+    query/match_guard.cc
     query/parser.cc
     query/phrase.cc
     query/prefilter.cc
@@ -179,8 +184,8 @@ lignum_library(lignum_reading
     reading/search_hint.cc
     reading/stream_choice.cc
     reading/time_buckets.cc
-  PUBLIC lignum_client lignum_text Boost::json
-  PRIVATE lignum_query lignum_records fmt::fmt)
+  PUBLIC lignum_client lignum_text lignum_wire Boost::json
+  PRIVATE lignum_formats lignum_query lignum_records fmt::fmt)
 
 # The state of all nodes, taken together.
 lignum_library(lignum_cluster_view
@@ -195,17 +200,19 @@ lignum_library(lignum_backup
     backup/backup_check.cc
     backup/backup_expiry.cc
     backup/backup_folder.cc
+    backup/backup_keys.cc
     backup/backup_run.cc
     backup/bundle.cc
     backup/cluster_reader.cc
     backup/group_copy.cc
   PUBLIC lignum_vocabulary lignum_schema lignum_wire_schema lignum_formats
-  PRIVATE fmt::fmt OpenSSL::Crypto)
+  PRIVATE lignum_tls fmt::fmt OpenSSL::Crypto)
 
 # The edges of backups: directories, S3, sockets and clocks.
 lignum_library(lignum_backup_edges
   SOURCES
     backup/directory_store.cc
+    backup/key_file.cc
     backup/live_backup.cc
     backup/store_url.cc
   APART

@@ -74,7 +74,7 @@ lignum_library(lignum_group
     snapshot/snapshot_sender.cc
     router.cc
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
-    lignum_wire_schema fmt::fmt)
+    lignum_wire lignum_wire_schema fmt::fmt)
 
 # Queries and counts on the records of a shard, with finders where there are some.
 lignum_library(lignum_search
@@ -101,6 +101,7 @@ lignum_library(lignum_service
     service/rates.cc
     service/read.cc
     service/rights.cc
+    service/search.cc
     service/sections.cc
     service/shards.cc
     service/streams.cc
@@ -150,7 +151,7 @@ lignum_library(lignum_http_formats
     http/formats/loki_push.cc
     http/formats/loki_replies.cc
     http/formats/otlp_value.cc
-  PUBLIC lignum_client lignum_formats Boost::json
+  PUBLIC lignum_client lignum_formats lignum_wire Boost::json
   PRIVATE lignum_query lignum_records lignum_state protobuf::libprotobuf-lite fmt::fmt
           PkgConfig::RE2)
 
@@ -181,15 +182,18 @@ lignum_library(lignum_http
     http/read_records.cc
     http/backend.cc
     http/push.cc
+    http/query_watch.cc
+    http/readiness.cc
     http/request.cc
     http/routes.cc
     http/streams.cc
     http/tenants.cc
+    http/transport.cc
     http/user_client.cc
     http/workers.cc
   APART
     http/http_door.cc
-    http/tls_relay.cc
+    http/connection.cc
     http/loki_index.cc
     http/loki_metric.cc
     http/loki_query.cc
@@ -222,7 +226,7 @@ lignum_library(lignum_edges
     process/logging.cc
     process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads
-  PRIVATE lignum_client lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
+  PRIVATE lignum_client lignum_formats lignum_service CLI11::CLI11 tomlplusplus::tomlplusplus)
 
 # The data directory of a new cluster from a backup.
 lignum_library(lignum_restore

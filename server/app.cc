@@ -27,6 +27,7 @@
 #include "net/rpc/lanes.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
+#include "net/wire/budget.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -52,9 +53,11 @@
 #include "server/process/work_pool.h"
 #include "server/service/dispatch.h"
 #include "server/service/node.h"
+#include "server/service/rights.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
 #include "server/start_steps.h"
+#include "storage/format/data_layout.h"
 #include "storage/format/file.h"
 #include "storage/node/identity_file.h"
 
@@ -79,14 +82,15 @@ class App::Impl {
   bool stop();
   void watch_directory();
   void give_back_memory();
+  [[nodiscard]] const net::Budgets& budgets() const { return resources_->budgets(); }
   [[nodiscard]] std::uint16_t port() const { return server_->port(); }
   [[nodiscard]] const std::string& data_directory() const { return settings_.options.data; }
   [[nodiscard]] std::uint16_t http_port() const { return http_ ? http_->port() : 0; }
   void reload(const Result<Settings>& settings);
 
  private:
-  // Stores the token of a data directory that had none, and group 0 has one.
-  [[nodiscard]] Result<void> keep_token();
+  // Fails if group 0 has retired the token of this node.
+  [[nodiscard]] Result<void> check_token() const;
   // Ends the process at once.
   [[noreturn]] void end(const Error& why);
   Result<void> open_groups();
@@ -121,6 +125,7 @@ class App::Impl {
   std::unique_ptr<WorkPool> background_pool_;
   std::unique_ptr<WorkPool> prepare_pool_;
   std::unique_ptr<WorkPool> idle_pool_;
+  std::unique_ptr<WorkPool> search_pool_;
   std::unique_ptr<net::Lanes> lanes_;
   std::unique_ptr<LanePorts> boot_ports_;
   std::unique_ptr<GroupHost> host_;
@@ -151,6 +156,7 @@ void App::watch_directory() { impl_->watch_directory(); }
 void App::give_back_memory() { impl_->give_back_memory(); }
 std::uint16_t App::port() const { return impl_->port(); }
 std::uint16_t App::http_port() const { return impl_->http_port(); }
+const net::Budgets& App::budgets() const { return impl_->budgets(); }
 void App::reload(const Result<Settings>& settings) { impl_->reload(settings); }
 
 void App::Impl::watch_directory() {
@@ -158,10 +164,8 @@ void App::Impl::watch_directory() {
   if (there || there.error().code() != Errc::kNotFound) {
     links_->on_tick();
     format_raised_ = format_raised_ || raise_format(*storage_, host_->router().table().get());
-    if (const auto kept = keep_token(); !kept) {
-      logging_.write(Severity::kWarn,
-                     "the cluster's token is not stored yet: " + kept.error().message());
-    }
+    if (const auto valid = check_token(); !valid) end(valid.error());
+    refresh_users(host_->router());
     services_->balancer->on_tick(*services_);
     front_ends_->clients().on_tick();
     if (http_) http_->on_tick();
@@ -175,10 +179,13 @@ void App::Impl::watch_directory() {
           ". New records would be lost, so the node stops; see docs/operating/disk-failure.md"));
 }
 
-Result<void> App::Impl::keep_token() {
-  const std::string token = host_->router().cluster_token();
-  keys_.learn(token);
-  return token_file_->store(token);
+Result<void> App::Impl::check_token() const {
+  if (host_->router().token_state() != TokenState::kRetired) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("the token of this node was rotated and cannot be used again: put the "
+                          "cluster's current token into {}/{}. If it is lost, rotate again "
+                          "(docs/operating/access.md)",
+                          settings_.options.data, storage::kTokenFileName));
 }
 
 void App::Impl::end(const Error& why) {
@@ -208,6 +215,8 @@ Result<void> App::Impl::open_groups() {
   const Options& options = settings_.options;
   token_file_ = std::make_unique<TokenFile>(storage_->root(), options.data);
   TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_));
+  logging_.redact(token_file_->token());
+  keys_.learn(token_file_->token());
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_workers, .queue_max = SIZE_MAX});
   const std::size_t cores = std::max(2U, std::thread::hardware_concurrency());
@@ -217,6 +226,8 @@ Result<void> App::Impl::open_groups() {
   background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   idle_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .idle = true});
+  search_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = resources_->budgets().searches.options().units});
   // One core is left to the flush workers and the kernel.
   lanes_ = std::make_unique<net::Lanes>(
       net::LanesOptions{.count = options.lanes == 0 ? cores - 1 : options.lanes});
@@ -225,6 +236,7 @@ Result<void> App::Impl::open_groups() {
                     .background = background_pool_.get(),
                     .prepare = prepare_pool_.get(),
                     .idle = idle_pool_.get(),
+                    .search = search_pool_.get(),
                     .flush_times = &latencies_.flush};
   boot_ports_ = std::make_unique<LanePorts>(lanes_->context(0), pools, clock_, logging_,
                                             [](const net::PeerMessage& /*message*/) {});
@@ -243,15 +255,15 @@ Result<void> App::Impl::open_groups() {
       },
       .boot_ports = *boot_ports_,
       .defaults = stream_defaults(options),
-      .new_token = token_file_->token().empty() ? mint_token() : token_file_->token(),
+      .cluster_key = keys_.public_key(),
       .raft = raft_options(mint_number()),
       .tick_us = kTickUs,
       .replace_after_us = std::chrono::microseconds(options.replace_after).count(),
       .begin_repair = repair_segmented_log({})});
-  host_->router().learn_cluster_token(token_file_->token());
+  host_->router().set_cluster_token(token_file_->token());
   TRY_ASSIGN(report, host_->open());
   report_ = report;
-  TRY(keep_token());
+  TRY(check_token());
   certificate_ = std::make_unique<CertificateKeeper>(
       options, *keys_.server(),
       [this](const std::string& text) { logging_.write(Severity::kWarn, text); });
@@ -278,7 +290,9 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       ServiceContext{.router = host_->router(),
                      .facts = node_facts(),
                      .address_of = [this](NodeId node) { return links_->address_of(node); },
-                     .access = access_policy(settings_.options)});
+                     .access = access_policy(settings_.options),
+                     .budgets = resources_->budgets(),
+                     .thread_cpu_us = thread_cpu_us});
   front_ends_ = std::make_unique<FrontEnds>(
       FrontEnds::Parts{.node = *services_,
                        .logging = logging_,
@@ -286,6 +300,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                        .is_alive = [this](NodeId node) { return links_->is_alive(node); },
                        .defaults = stream_defaults(settings_.options),
                        .cluster_id = host_->identity().cluster.text()});
+  options.requires_login = [this] { return requires_login(services_->router, services_->access); };
   front_ends_->serve_kafka(options);
   server_ = std::make_unique<net::RpcServer>(options, lanes_->contexts(), front_ends_->handler());
   TRY(server_->bind());
@@ -322,6 +337,10 @@ Result<void> App::Impl::start_groups() {
   listening_ = needs_others;
   serving->get_future().wait();
   serving_ = true;
+  // Again: the rotation may be in the log after the checkpoint.
+  TRY(check_token());
+  TRY(token_file_->store(token_file_->token()));
+  refresh_users(host_->router());
   front_ends_->handler().open();
   return {};
 }
@@ -355,6 +374,11 @@ NodeFacts App::Impl::node_facts() {
       .set_log_level = [this](std::string_view level) { return change_log_level(level); },
       .make_user_key = mint_user_key,
       .cluster_key = [this] { return keys_.public_key(); },
+      .sign_backup =
+          [this](std::string_view digest) {
+            const auto keys = keys_.keys();
+            return keys ? keys->sign_backup(digest) : std::string();
+          },
       .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
       .certificate = [this] { return certificate_->status(); }};
 }
@@ -366,8 +390,6 @@ Result<void> App::Impl::open_http() {
   http_ = std::make_unique<http::HttpService>(http::HttpService::Parts{
       .door = {.host = address->host,
                .port = address->port,
-               .connections_max = resources_->connections(),
-               .bodies_bytes_max = resources_->memory().messages,
                .tls = keys_.server().get(),
                .plain_text = is_loopback(address->host) || settings_.options.insecure},
       .clients = front_ends_->clients(),
@@ -375,7 +397,8 @@ Result<void> App::Impl::open_http() {
       .latencies = latencies_,
       .strangers = strangers_,
       .log = front_ends_->access_log(),
-      .host_names = settings_.options.tls_names});
+      .host_names = names_of_node(settings_.options),
+      .query_time = settings_.options.query_time});
   const auto started = http_->start();
   if (started) return {};
   http_.reset();
@@ -463,6 +486,7 @@ bool App::Impl::stop() {
   background_pool_.reset();
   prepare_pool_.reset();
   idle_pool_.reset();
+  search_pool_.reset();
   server_.reset();
   backups_.reset();
   links_.reset();
@@ -488,7 +512,7 @@ void App::Impl::reload(const Result<Settings>& settings) {
 
 Result<std::string> App::Impl::change_log_level(std::string_view level) {
   TRY_ASSIGN(before, logging_.set_level(level));
-  logging_.write(Severity::kInfo, fmt::format("log level {} (was {})", level, before));
+  logging_.audit(fmt::format("log level {} (was {})", level, before));
   return before;
 }
 

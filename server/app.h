@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/settings/options.h"
 
@@ -45,6 +46,8 @@ class App {
   [[nodiscard]] std::uint16_t port() const;
   // The port for HTTP; 0 without HTTP. Valid after start().
   [[nodiscard]] std::uint16_t http_port() const;
+  // The pools that callers share. Valid after start().
+  [[nodiscard]] const net::Budgets& budgets() const;
   // Applies the log level of a configuration that was read again. If it could not be read, logs
   // that and keeps the level.
   void reload(const Result<Settings>& settings);

@@ -110,6 +110,7 @@ int restore(const Command& command) {
       command.restore,
       {.data = options.data,
        .token_file = options.token_file,
+       .key_file = options.backup_key_file,
        .now = read_clocks(),
        .make_number = mint_number,
        .make_token = mint_token,

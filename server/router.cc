@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -91,9 +92,9 @@ std::string Router::cluster_token() const {
   return cluster_token_;
 }
 
-void Router::learn_cluster_token(const std::string& token) {
+void Router::set_cluster_token(const std::string& token) {
   const MutexLock lock(mutex_);
-  if (cluster_token_.empty()) cluster_token_ = token;
+  cluster_token_ = token;
 }
 
 Router::UsersPtr Router::users() const {
@@ -104,6 +105,14 @@ Router::UsersPtr Router::users() const {
 void Router::set_users(UsersPtr users) {
   const MutexLock lock(mutex_);
   users_ = std::move(users);
+}
+
+bool Router::knows_users_within(std::int64_t age_us) const {
+  return knows_users() && now().monotonic_us - users_confirmed_us_.load() <= age_us;
+}
+
+void Router::note_users_known(std::int64_t asked_us) const {
+  users_confirmed_us_.store(std::max(asked_us, users_confirmed_us_.load()));
 }
 
 bool Router::may_note_key(std::int64_t monotonic_us) const {

@@ -61,12 +61,20 @@ class Router {
   [[nodiscard]] ProducerId producers_end() const { return ProducerId(producers_end_.load()); }
   void set_producers_end(ProducerId end) { producers_end_.store(end.value()); }
 
-  // The cluster's token (server/meta/cluster_map.h), as this node has it; empty while it has
-  // none. From any thread.
+  // The cluster's token (server/meta/cluster_map.h), as this node has it. From any thread.
   [[nodiscard]] std::string cluster_token() const EXCLUDES(mutex_);
-  // The first one stays: that of the node's own file, if there is one. Group 0 may have an older
-  // one.
-  void learn_cluster_token(const std::string& token) EXCLUDES(mutex_);
+  // Called before the groups start.
+  void set_cluster_token(const std::string& token) EXCLUDES(mutex_);
+  // The state of that token in this node's copy of group 0. From any thread.
+  [[nodiscard]] TokenState token_state() const { return token_state_.load(); }
+  void set_token_state(TokenState state) { token_state_.store(state); }
+  // True if the token is retired, or this node has missed a rotation (see ClusterLinks). The token
+  // then grants nothing here. From any thread.
+  [[nodiscard]] bool rejects_token() const {
+    return missed_rotation_.load() || token_state() == TokenState::kRetired;
+  }
+  // Returns the previous value.
+  bool set_missed_rotation(bool missed) { return missed_rotation_.exchange(missed); }
 
   // The users of the cluster, as far as this node knows; never null. From any thread.
   using UsersPtr = std::shared_ptr<const AccessTable>;
@@ -76,8 +84,12 @@ class Router {
 
   // False until group 0 has confirmed, once since the start, that the users are current: a
   // checkpoint may be older than the first user. From any thread.
-  [[nodiscard]] bool knows_users() const { return knows_users_.load(); }
-  void note_users_known() const { knows_users_.store(true); }
+  [[nodiscard]] bool knows_users() const { return users_confirmed_us_.load() != kUnconfirmed; }
+  // True if users() contains all changes that were committed more than `age_us` ago.
+  [[nodiscard]] bool knows_users_within(std::int64_t age_us) const;
+  // Group 0 has answered a request for confirmation that was made at this monotonic time. Called
+  // on the meta group's lane.
+  void note_users_known(std::int64_t asked_us) const;
   // True at most 20 times a second: then the caller may tell group 0 that a key was used. From any
   // thread.
   [[nodiscard]] bool may_note_key(std::int64_t monotonic_us) const;
@@ -134,7 +146,10 @@ class Router {
   std::atomic<std::int64_t> producers_end_ = 0;
   mutable std::atomic<std::size_t> next_holder_ = 0;
   mutable std::atomic<std::int64_t> next_key_note_us_ = 0;
-  mutable std::atomic<bool> knows_users_ = false;
+  static constexpr std::int64_t kUnconfirmed = INT64_MIN;
+  mutable std::atomic<std::int64_t> users_confirmed_us_ = kUnconfirmed;
+  std::atomic<TokenState> token_state_ = TokenState::kNew;
+  std::atomic<bool> missed_rotation_ = false;
   AppendCounters appended_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);

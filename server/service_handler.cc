@@ -12,7 +12,9 @@
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/tls/login.h"
 #include "net/wire/rpc_session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -77,8 +79,10 @@ Deed deed_of(const wire::ShardsRequest& shards) {
 Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
   const auto stream = [&] {
-    const auto need = need_of(request, table);
-    return need ? need->name : std::string();
+    // At most one of them is set.
+    const net::StreamRoute* const route =
+        table.find(StreamId(request.trim().stream() + request.offsets().stream()));
+    return route == nullptr ? std::string() : route->name;
   };
   switch (request.body_case()) {
     case Body::kCreateStream:
@@ -88,9 +92,7 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kDeleteStream:
       return {.action = "delete stream", .name = request.delete_stream().name()};
     case Body::kTrim:
-      // The node that the user has asked has logged it.
-      if (request.has_group()) return {.action = "trim", .changes = false};
-      return {.action = "trim",
+      return {.action = request.has_group() ? "trim section" : "trim",
               .name = fmt::format("{}/{}:{}", stream(), request.trim().shard(),
                                   request.trim().before_offset())};
     case Body::kRemoveNode:
@@ -112,7 +114,7 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kShards:
       return deed_of(request.shards());
     case Body::kSection:
-      return {.action = "move shard", .changes = false};
+      return {.action = "move section", .changes = request.section().has_command()};
     case Body::kAppend:
     case Body::kRead:
     case Body::kOffsets:
@@ -122,7 +124,8 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kReadGroup:
       return {.action = "back up", .name = number(request.read_group().group()), .changes = false};
     case Body::kDescribeStream:
-      return {.action = "describe stream", .name = stream(), .changes = false};
+      return {
+          .action = "describe stream", .name = request.describe_stream().name(), .changes = false};
     case Body::kResolve:
     case Body::kListStreams:
       return {.action = "list streams", .changes = false};
@@ -133,6 +136,7 @@ Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
     case Body::kToken:
     case Body::kHello:
     case Body::kPing:
+    case Body::kCancel:
     case Body::BODY_NOT_SET:
       return {.action = "connect", .changes = false};
   }
@@ -165,6 +169,10 @@ ServiceHandler::Deed ServiceHandler::deed_of_stream(std::uint64_t id, bool appen
           .changes = false};
 }
 
+bool ServiceHandler::is_revoked(const net::Login& login) const {
+  return server::is_revoked(context_.router, login);
+}
+
 void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply) {
   // A node that is starting does not know its users yet, and refuses each request.
   if (!open_) return reply({}, {});
@@ -180,13 +188,19 @@ void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply)
                   });
 }
 
+net::Identity ServiceHandler::identify(const net::RequestContext& context) const {
+  return server::identify(context_.router, context_.access, caller_of(context, {}));
+}
+
 void ServiceHandler::handle(const net::RequestContext& context, wire::Request request,
                             Payload payload, net::Reply reply) {
   Caller caller = caller_of(context, request.acts_for());
   serve({.request = std::move(request),
          .payload = std::move(payload),
          .caller = std::move(caller),
-         .closed = context.closed},
+         .closed = context.closed,
+         .cancelled = context.cancelled,
+         .memory = context.memory},
         [reply = std::move(reply)](Answer answer) mutable {
           reply(std::move(answer.response), std::move(answer.payload));
         });
@@ -207,7 +221,8 @@ void ServiceHandler::serve(Call call, Respond respond) {
       if (answer.response.has_failure()) ++latencies_.failed_appends;
     }
     const bool refused = is_refusal(answer.response);
-    if ((refused || deed.changes) && !caller.acts_for_others) {
+    // Every holder of the token can act for others, so such changes are logged here, too.
+    if (refused ? !(caller.acts_for_others && caller.has_token) : deed.changes) {
       if (stream != 0) deed = deed_of_stream(stream, append_from != 0);
       log_.note(caller, {.action = deed.action,
                          .name = deed.name,

@@ -6,7 +6,9 @@
 #include <string_view>
 
 #include "net/proto/client.pb.h"
+#include "net/tls/login.h"
 #include "net/wire/rpc_session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/payload.h"
 #include "server/process/access_log.h"
 #include "server/process/latencies.h"
@@ -16,8 +18,8 @@
 namespace lignum::server {
 
 // Passes requests from connections to the services, measures how long appends take, and logs
-// logins, refusals, and changes of anything but the ends of logs. The node's own client for HTTP is
-// left out: the HTTP service knows who really asks, and logs that itself. Refuses requests until
+// logins, refusals, and changes of anything but the ends of logs. Refusals of a node's own client
+// are left out: its front end knows who really asks, and logs them itself. Refuses requests until
 // open() is called. Owned by App; all arguments must outlive it.
 class ServiceHandler final : public net::RequestHandler {
  public:
@@ -25,7 +27,9 @@ class ServiceHandler final : public net::RequestHandler {
       : context_(context), log_(log), latencies_(latencies) {}
   // From now on the groups serve. May be called from any thread.
   void open() { open_ = true; }
+  [[nodiscard]] bool is_revoked(const net::Login& login) const override;
   void greet(const net::RequestContext& context, net::Reply reply) override;
+  [[nodiscard]] net::Identity identify(const net::RequestContext& context) const override;
   void handle(const net::RequestContext& context, wire::Request request, Payload payload,
               net::Reply reply) override;
   // handle(), for a request that another front end has made.

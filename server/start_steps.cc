@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -24,6 +25,7 @@
 #include "net/routing/routing_table.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
+#include "net/tls/cluster_keys.h"
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -43,6 +45,7 @@
 #include "server/search/sieve.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
+#include "storage/format/data_layout.h"
 #include "storage/format/disk_reserve.h"
 #include "storage/format/file.h"
 #include "storage/format/record_batch.h"
@@ -229,6 +232,19 @@ Result<Joined> join_another(storage::Directory& root, const Options& options,
              .report = [&](const std::string& text) { logging.write(Severity::kWarn, text); }});
 }
 
+// Reads the token file that a member on this machine has named.
+Result<std::string> read_member_token(const Joined& joined, const Options& options) {
+  TRY_ASSIGN(member, parse_host_port(options.join));
+  const auto token =
+      is_loopback(member.host) ? read_token(joined.token_file) : Result<std::string>();
+  const auto keys = net::ClusterKeys::derive(token.value_or(""));
+  if (keys && (*keys)->public_key() == joined.cluster_key) return token;
+  return fail(Errc::kPermissionDenied,
+              fmt::format("to join the cluster of {} this node needs its token, and cannot read it "
+                          "from {}: name a copy of that file with --token-file",
+                          options.join, joined.token_file));
+}
+
 }  // namespace
 
 std::uint64_t mint_number() {
@@ -274,17 +290,20 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
                                 "find its other nodes, at {}",
                                 options.join));
     }
-    TRY(token.store(token.token()));
-    return joined;
+    if (!token.token().empty()) return joined;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the file {}/{} is missing: copy it from another node of the cluster. "
+                            "If there is no copy, rotate the token (docs/operating/access.md)",
+                            options.data, storage::kTokenFileName));
   }
   if (options.join.empty()) {
-    joined.token = token.token().empty() ? mint_token() : token.token();
-  } else {
-    TRY_ASSIGN(found, join_another(root, options, token.token(), logging));
-    joined = std::move(found);
+    TRY(token.store(token.token().empty() ? mint_token() : token.token()));
+    return joined;
   }
-  TRY(token.store(joined.token));
-  return joined;
+  TRY_ASSIGN(found, join_another(root, options, token.token(), logging));
+  TRY_ASSIGN(text, token.token().empty() ? read_member_token(found, options) : token.token());
+  TRY(token.store(text));
+  return found;
 }
 
 Result<void> NodeStorage::raise_format(std::uint32_t version) {
@@ -300,7 +319,7 @@ bool raise_format(NodeStorage& storage, const net::RoutingTable* table) {
 SegmentStoreOptions segment_options(const Options& options, const Resources& resources,
                                     NodeStorage& storage) {
   SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
-                               .finder_memory_bytes = resources.memory().total / 8};
+                               .finder_memory_bytes = resources.memory().finder};
   if (options.finders) segments.describe = describe_batch;
   // An older build would take packed segments for damage.
   const auto raise = [&storage] { return storage.raise_format(storage::kDataFormatVersionPacked); };
@@ -343,7 +362,11 @@ AccessPolicy access_policy(const Options& options) {
   const auto http = http_address(options);
   const bool local =
       is_loopback(parse_host_port(options.listen)->host) && (!http || is_loopback(http->host));
-  return {.reachable = !local, .insecure = options.insecure};
+  AccessPolicy policy{.reachable = !local, .insecure = options.insecure};
+  if (options.access_max_staleness) {
+    policy.staleness_max_us = std::chrono::microseconds(*options.access_max_staleness).count();
+  }
+  return policy;
 }
 
 net::RpcServerOptions rpc_options(const Options& options, const Resources& resources,
@@ -352,7 +375,7 @@ net::RpcServerOptions rpc_options(const Options& options, const Resources& resou
   net::RpcServerOptions rpc{.host = address.host, .port = address.port};
   rpc.connections_max = resources.connections();
   rpc.connections_per_address_max = std::max<std::size_t>(rpc.connections_max / 2, 1);
-  rpc.session.memory_max = resources.memory().messages;
+  rpc.session.budgets = resources.budgets();
   rpc.report = [&resources, &logging](const std::string& text) {
     logging.write(Severity::kWarn,
                   fmt::format("{} ({} files may be open)", text, resources.files()));

@@ -173,14 +173,15 @@ Record read_message(std::string_view message, const intake::InputOptions& input)
 std::vector<Field> source_of(const JournalEntry& entry) {
   const std::string_view identifier = entry.value("SYSLOG_IDENTIFIER");
   std::vector<Field> fields;
-  for (const auto& [name, value] : std::initializer_list<FieldView>{
+  for (const FieldView& field : std::initializer_list<FieldView>{
            {.name = "host", .value = entry.value("_HOSTNAME")},
            {.name = "unit", .value = unit_of(entry)},
            {.name = "user_unit", .value = entry.value("_SYSTEMD_USER_UNIT")},
            {.name = "syslog_identifier",
             .value = identifier.empty() ? entry.value("_COMM") : identifier},
            {.name = "pid", .value = entry.value("_PID")}}) {
-    if (!value.empty()) fields.push_back({.name = std::string(name), .value = std::string(value)});
+    if (field.value.empty()) continue;
+    fields.push_back({.name = std::string(field.name), .value = std::string(field.value)});
   }
   return fields;
 }

@@ -27,6 +27,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *context* *ls*|*use*|*add*|*show*|*rm*++
 *logctl* *users* *add*|*set*|*ls*|*rm*|*key*++
 *logctl* *backup* *create*|*ls*|*verify*|*rm* _URL_++
+*logctl* *backup* *key*++
 *logctl* *login* [_CONTEXT_]++
 *logctl* *logout* [_CONTEXT_]++
 *logctl* *whoami*++
@@ -80,6 +81,9 @@ record is on disk.
 *--records*
 	Each line is a record as printed by *read -o json*. Value, key, level, event time and fields are
 	restored.
+*--keep-shards*
+	With *--records*: append each record to the shard that it was read from, whatever its key. The stream
+	must exist, and should have as many shards as the original.
 *--strict*
 	Stop at the first line that cannot be parsed or is over 1 MiB. The lines before it are on disk, and
 	the message shows how to continue. A JSON object with two members of the same name is an error, too.
@@ -243,8 +247,9 @@ into JSON.
 
 # STREAMS
 
-*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_]
-	Create a stream. Retention may be _forever_ and _unlimited_. If the stream exists with the same
+*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--config* _NAME=VALUE_]...
+	Create a stream. Retention may be _forever_ and _unlimited_. *--config* is a topic setting of Kafka,
+	such as _cleanup.policy=compact_. If the stream exists with the same
 	settings, *create* succeeds. A name has 1 to 249 of [A-Za-z0-9.\_-] and does not start with a dash
 	or with two underscores.
 *ls*, *describe* _STREAM_
@@ -282,12 +287,14 @@ some shards with records have no commit, and a question mark that a shard cannot
 
 As soon as there is a user, everybody has to log in.
 
-*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_]
+*users add* _USER_ [*--admin*] [*--read*, *--write*, *--manage*, *--group* _NAMES_]... [*--write-rate*, *--read-rate* _RATE_] [*--search-cpu* _PERCENT_] [*--max-shards* _N_]
 	Adds a user and prints its login line, which is a secret and is not shown again. _NAMES_ is a name, or
 	the beginning of names and _\*_; several are separated by commas. The first user must be an administrator (*--admin*). A rate is in bytes
 	per second on each node, such as _10MiB/s_, or _unlimited_. *--group* names consumer groups, the other rights streams.
+	*--search-cpu* limits the CPU time of the user's searches on each node: _50%_ is half a core, and _unlimited_ the default.
+	*--max-shards* limits the shards of all streams that the user creates; the default is 10000, and administrators have no limit.
 *users set* _USER_ [the same] [*--revoke* _'RIGHT NAMES'_]...
-	Adds rights, takes others away, changes rates.
+	Adds rights, takes others away, changes limits.
 *users ls*
 	Lists the users, their rights and keys. *-o* *json* is for programs.
 *users key add* _USER_, *users key rm* _USER_ _NUMBER_ [*-y*, *--yes*]
@@ -384,6 +391,10 @@ _URL_ is a directory that exists, or s3://BUCKET/PATH. S3 needs the variables AW
 AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for other stores than Amazon's: in the environment, or in
 /etc/lignum/backup.env. Only *create* needs a cluster.
 
+The cluster signs each backup. *ls* and *verify* trust the cluster of the login or token, and each public key
+given with *--cluster-key* _KEY_. *--key-file* _FILE_ names the backup keys: *create* encrypts with the first
+one, and *ls* and *verify* decrypt with any of them.
+
 *backup create* _URL_ [*--rate* _RATE_] [*--keep* _DURATION_]
 	Copies what the last backup lacks: the new one has every record that was acknowledged
 	before it began. Needs the right _admin_. The exit status is 10 if records are missing; the first line
@@ -394,8 +405,10 @@ AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for other stores than Amazon's:
 	status is 7 if an object of one is missing or archived. In a bucket with versioning it also lists deleted
 	backups whose versions remain; *verify* and *logd restore* read those, too.
 *backup verify* _URL_
-	Reads every backup and checks that it can be restored. The exit status is 7 if one is damaged, else 10 if
-	one is incomplete.
+	Reads every backup and checks that it can be restored. The exit status is 7 if one is damaged, has an
+	untrusted signature or cannot be decrypted, else 10 if one is incomplete.
+*backup key*
+	Prints a new key for encrypting backups. Without that key they cannot be restored.
 *backup rm* _URL_ _CLUSTER_ [*--yes*]
 	Deletes all backups of one cluster, after asking.
 

@@ -10,7 +10,7 @@ logd - serve a durable log
 *logd* *check-config* [*--config* _FILE_]++
 *logd* *--print-config* [_flags_]++
 *logd* *recover-group* [*--data* _DIR_] [*--group* _N_] [*--survivors* _FILE_... [*--dry-run*]]++
-*logd* *restore* _BACKUPS_ [*--data* _DIR_] [*--at* _TIME_] [*--cluster* _ID_] [*--dry-run*]
+*logd* *restore* _BACKUPS_ [*--data* _DIR_] [*--at* _TIME_] [*--cluster* _ID_] [*--cluster-key* _KEY_] [*--dry-run*]
 
 # DESCRIPTION
 
@@ -57,6 +57,10 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 
 *--cluster-replace-after* _DURATION_ (*LOGD_CLUSTER_REPLACE_AFTER*, _cluster.replace_after_)
 	The replicas of a node that was silent for so long are rebuilt on other nodes. Default: 10m.
+
+*--access-max-staleness* _DURATION_ (*LOGD_ACCESS_MAX_STALENESS*, _access.max_staleness_)
+	A node that has not reached a quorum of group 0 for this long, or since its start, stops serving
+	users, because it may have missed a revocation. _off_ disables the limit. Default: 1m.
 
 *--insecure* (*LOGD_INSECURE*, _insecure_)
 	Serve everybody, also without encryption and without a login. For networks that you trust entirely, and
@@ -122,13 +126,21 @@ or *LOGD_CONFIG*), *LOGD\_\** variables, flags. Unknown names are refused.
 *--backup-rate* _RATE_ (*LOGD_BACKUP_RATE*, _backup.rate_)
 	Records that a backup reads in a second, or unlimited. Default: 20MiB/s.
 
+*--backup-key-file* _FILE_ (*LOGD_BACKUP_KEY_FILE*, _backup.key_file_)
+	Encrypt backups with the first key in this file; *restore* decrypts with any of them. *logctl backup key*
+	prints a new key. Default: none; backups are signed, but not encrypted.
+
 *--limits-connections* _N_ (*LOGD_LIMITS_CONNECTIONS*, _limits.connections_)
-	Connections served at once. Default: 4096.
+	Connections of one user, or of all clients without a login. All users together get twice as many.
+	Default: 4096.
 
 *--limits-memory* _SIZE_ (*LOGD_LIMITS_MEMORY*, _limits.memory_)
-	Memory of the whole process, 64MiB or more. If all of it is in use, large requests are refused as
-	overloaded, and clients repeat them. Default: auto, which is 512MiB, or three quarters of the memory of
+	Memory of the whole process, 64MiB or more. Users share it: the requests of a user who has its share
+	wait, and its reads return less. Default: auto, which is 512MiB, or three quarters of the memory of
 	the machine or the container if that is less.
+
+*--limits-query-time* _DURATION_ (*LOGD_LIMITS_QUERY_TIME*, _limits.query_time_)
+	Time limit of HTTP queries that collect their result, such as counts and LogQL. Default: 2m.
 
 *--print-config*
 	Print the settings in effect as TOML, with the source of each, and end.
@@ -161,6 +173,10 @@ docs/operating/backup.md describes each step. If it is killed, run it again.
 
 *--at* _TIME_
 	Take the newest backup that is not later than this.
+
+*--cluster-key* _KEY_
+	Accept only a backup that this public key signed: the last part of a login line. Without it, a backup key
+	or *--old-cluster-is-gone*, the backup is not authenticated, and *restore* prints a warning.
 
 *--cluster* _ID_
 	Take a backup of this cluster, if there are several in _BACKUPS_.

@@ -30,6 +30,7 @@
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/routing/sections.h"
+#include "net/tls/cluster_keys.h"
 #include "net/wire/moment.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
@@ -53,6 +54,12 @@ constexpr TimeUs kDayUs = TimeUs{24} * 3600 * 1'000'000;
 
 bool serves(const SimNode& node) {
   return node.state() == SimNode::State::kServing && !node.paused();
+}
+
+// Simulated nodes have no token, so this stands in for their keys.
+const net::ClusterKeys& signing_keys() {
+  static const auto kKeys = *net::ClusterKeys::derive(std::string(64, 'f'));
+  return *kKeys;
 }
 
 }  // namespace
@@ -152,7 +159,19 @@ void Backups::make_one() {
   };
   store_.lists_late = random_.chance(1, 3);
   const Moment invoked = world_.now();
-  net::ClusterReader cluster([this](const wire::Request& request) { return ask(request); });
+  net::ClusterReader cluster([this](const wire::Request& request) {
+    net::CallResult result{.error = {}, .response = {}, .payload = {}};
+    if (request.read_group().has_sign()) {
+      result.response.mutable_read_group()->set_signature(
+          signing_keys().sign_backup(request.read_group().sign()));
+      return result;
+    }
+    result = ask(request);
+    if (result.response.has_read_group()) {
+      result.response.mutable_read_group()->set_cluster_key(signing_keys().public_key());
+    }
+    return result;
+  });
   net::BackupOptions options;
   options.bundle_bytes = kSmallBundle;
   const auto outcome = net::make_backup(cluster, store_, options);
@@ -219,7 +238,6 @@ Result<std::unique_ptr<SimDisk>> Backups::restore(net::BackupFolder& folder,
                                                   const schema::BackupRecord& backup) {
   server::RestoreOptions options{.cluster = {},
                                  .incarnation = NodeIncarnation(1),
-                                 .token = std::string(64, 'a'),
                                  .segments = nodes_.front()->plan().segments};
   options.cluster.bytes[0] = std::byte{8};
   SimDisk whole({.keeps_calls = false});

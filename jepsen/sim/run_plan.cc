@@ -78,6 +78,8 @@ NodePlan draw_node(Random& random) {
       pick(random, std::array<std::size_t, 3>{1, 10'000, net::kSnapshotPieceBytes});
   // Above the polls that a tail leaves open, or appends would wait for those.
   plan.outstanding_max = pick(random, std::array<std::size_t, 3>{24, 64, 4096});
+  // Not drawn separately, so that seeds keep their other choices.
+  if (plan.outstanding_max == 64) plan.memory_bytes = std::size_t{1} << 20;
   return plan;
 }
 

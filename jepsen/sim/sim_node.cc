@@ -28,6 +28,7 @@
 #include "jepsen/sim/world.h"
 #include "net/peer/peer_message.h"
 #include "net/peer/raft_codec.h"
+#include "net/wire/budget.h"
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -142,7 +143,9 @@ std::string SimNode::open_work() {
       return fmt::format("group {}: {}", group.value(), text);
     }
   }
-  const std::size_t held = life_->server->held_bytes();
+  const net::Budget::Usage memory = life_->services->budgets.memory.usage();
+  if (memory.waiting > 0) return fmt::format("{} requests wait for memory", memory.waiting);
+  const std::size_t held = memory.held;
   return held == 0 ? std::string() : fmt::format("{} bytes of requests held", held);
 }
 
@@ -247,11 +250,14 @@ void SimNode::boot() {
   const auto address_of = [&hosts = world_.hosts](NodeId node) {
     return hosts.contains(node) ? std::optional(node_address(hosts.at(node))) : std::nullopt;
   };
+  net::Budgets budgets = net::unlimited_budgets();
+  budgets.memory = net::Budget({.name = "memory", .units = plan_.memory_bytes, .bytes = true});
   life.services = std::make_unique<server::ServiceContext>(
       server::ServiceContext{.router = life.host->router(),
                              .facts = {.node_id = self_.node.value()},
                              .address_of = address_of,
-                             .access = {.reachable = true, .insecure = true}});
+                             .access = {.reachable = true, .insecure = true},
+                             .budgets = budgets});
   // A node whose catalogue has to be repaired talks to the others before it serves anybody.
   if (opened->mending > 0) network_.join(number_, *this);
   life.host->start([this] { serve(); });

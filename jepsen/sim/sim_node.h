@@ -63,6 +63,8 @@ struct NodePlan {
   std::size_t producer_sessions_max = server::ProducerTable::kSessionsMax;
   // Limit for the requests of one connection without a reply.
   std::size_t outstanding_max = 4096;
+  // The size of the memory pool.
+  std::size_t memory_bytes = std::size_t{256} << 20;
 };
 
 class SimNode;

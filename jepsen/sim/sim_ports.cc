@@ -32,6 +32,7 @@ SimPools::SimPools(World& world, std::uint32_t node, Host host, const DiskPace& 
   others_[1] = {.pool = Pool::kBackground, .jobs = {}};
   others_[2] = {.pool = Pool::kPrepare, .jobs = {}};
   others_[3] = {.pool = Pool::kIdle, .jobs = {}};
+  others_[4] = {.pool = Pool::kSearch, .width = kReaders, .jobs = {}};
 }
 
 bool SimPools::submit(Pool pool, std::uint32_t line, server::Work& work, server::WorkDone& done) {

@@ -86,7 +86,7 @@ class SimPools {
   Random random_;
   std::map<std::uint32_t, Queue> flushes_;
   std::size_t flushing_ = 0;
-  std::array<Queue, 4> others_;  // kRead, kBackground, kPrepare, kIdle
+  std::array<Queue, 5> others_;  // kRead, kBackground, kPrepare, kIdle, kSearch
 };
 
 class SimNode;

@@ -7,16 +7,19 @@
 #include <cstring>
 #include <memory>
 #include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "jepsen/sim/sim_network.h"
 #include "jepsen/sim/sim_node.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
 #include "net/wire/message.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/payload.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -26,8 +29,10 @@ namespace lignum::jepsen {
 
 namespace {
 
-net::ServerSession::Options session_options(const SimServerOptions& options) {
+net::ServerSession::Options session_options(const SimServerOptions& options,
+                                            const net::Budgets& budgets) {
   net::ServerSession::Options session;
+  session.budgets = budgets;
   session.outstanding_max = options.outstanding_max;
   wire::HelloReply& hello = session.hello;
   hello.set_protocol_version(net::kProtocolVersion);
@@ -48,16 +53,21 @@ SimServer::SimServer(SimNode& node, SimNetwork& network, const server::ServiceCo
     : node_(node),
       network_(network),
       services_(services),
-      shared_(session_options(options), *this) {
+      shared_(session_options(options, services.budgets), *this) {
   node_.later(kTick, [this] { tick(); });
 }
 
-SimServer::~SimServer() = default;
+// A session that is destroyed returns its grants, which wakes others.
+SimServer::~SimServer() {
+  for (const auto& [stream, connection] : connections_) connection->session->close();
+}
 
 void SimServer::open(StreamNumber stream) {
   auto connection = std::make_shared<Connection>();
-  connection->session = std::make_unique<net::RpcSession>(shared_, net::ConnectionFacts(),
-                                                          [this, stream] { pump_later(stream); });
+  // Three accounts, so that connections both share and compete.
+  const net::ConnectionFacts facts{.peer = std::to_string(stream % 3)};
+  connection->session =
+      std::make_unique<net::RpcSession>(shared_, facts, [this, stream] { pump_later(stream); });
   static_cast<void>(connection->session->on_tick(node_.clocks().monotonic_us));
   connections_.insert_or_assign(stream, std::move(connection));
 }
@@ -122,9 +132,17 @@ void SimServer::pump_later(StreamNumber stream) {
   });
 }
 
-void SimServer::handle(const net::RequestContext& /*context*/, wire::Request request,
-                       Payload payload, net::Reply reply) {
-  server::dispatch(services_, {.request = std::move(request), .payload = std::move(payload)},
+net::Identity SimServer::identify(const net::RequestContext& context) const {
+  return {.name = context.peer};
+}
+
+void SimServer::handle(const net::RequestContext& context, wire::Request request, Payload payload,
+                       net::Reply reply) {
+  server::dispatch(services_,
+                   {.request = std::move(request),
+                    .payload = std::move(payload),
+                    .caller = {.address = context.peer},
+                    .memory = context.memory},
                    [reply = std::move(reply)](server::Answer answer) mutable {
                      reply(std::move(answer.response), std::move(answer.payload));
                    });

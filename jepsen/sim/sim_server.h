@@ -10,6 +10,7 @@
 #include "jepsen/sim/world.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/payload.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
@@ -40,8 +41,6 @@ class SimServer final : private net::RequestHandler {
   void open(StreamNumber stream);
   void receive(StreamNumber stream, Bytes bytes);
   void close(StreamNumber stream);
-  // Bytes of open requests and replies of all connections.
-  [[nodiscard]] std::size_t held_bytes() const { return shared_.memory.held(); }
   // Accepts no new requests; open ones still get their replies.
   void drain();
 
@@ -54,6 +53,7 @@ class SimServer final : private net::RequestHandler {
   };
   using ConnectionPtr = std::shared_ptr<Connection>;
 
+  [[nodiscard]] net::Identity identify(const net::RequestContext& context) const override;
   void handle(const net::RequestContext& context, wire::Request request, Payload payload,
               net::Reply reply) override;
   void pump_later(StreamNumber stream);

@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 #include "net/backup/backup_folder.h"
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_store.h"
 #include "net/proto/backup.pb.h"
 #include "net/routing/routing_table.h"
@@ -24,8 +25,9 @@ namespace {
 
 class Checker {
  public:
-  Checker(BackupStore& store, const std::function<Result<void>(const BackupCheck&)>& progress)
-      : store_(store), progress_(progress) {}
+  Checker(BackupStore& store, const std::function<Result<void>(const BackupCheck&)>& progress,
+          const BackupKeys& keys)
+      : store_(store), progress_(progress), keys_(keys) {}
 
   Result<BackupCheck> run() {
     TRY_ASSIGN(clusters, BackupFolder::clusters(store_));
@@ -34,7 +36,7 @@ class Checker {
       for (const auto& [name, object] : data) found_.bytes_stored += object.bytes;
     }
     for (const std::string& cluster : clusters) {
-      BackupFolder folder(store_, cluster);
+      BackupFolder folder(store_, cluster, keys_);
       bundles_.clear();
       TRY_ASSIGN(names, folder.backups());
       for (const std::string& name : names) TRY(judge(folder, name));
@@ -44,7 +46,14 @@ class Checker {
 
  private:
   Result<void> judge(BackupFolder& folder, const std::string& name) {
+    const std::string which =
+        fmt::format("backup {} of cluster {}", name.substr(0, name.find('-')), folder.cluster());
     const auto backup = folder.backup(name);
+    if (const auto accepted = backup ? keys_.check(*backup) : Result<void>(); !accepted) {
+      ++found_.backups;
+      found_.unverified.push_back(fmt::format("{}: {}", which, accepted.error().message()));
+      return {};
+    }
     Result<void> checked = backup ? check_backup(folder, *backup) : std::unexpected(backup.error());
     if (!checked && !is_damage(checked.error())) return checked;
     if (!checked) {
@@ -53,8 +62,6 @@ class Checker {
       if (!there && there.error().code() == Errc::kNotFound) return {};
     }
     ++found_.backups;
-    const std::string which =
-        fmt::format("backup {} of cluster {}", name.substr(0, name.find('-')), folder.cluster());
     if (!checked) {
       found_.damage.push_back(fmt::format("{}: {}", which, checked.error().message()));
     } else if (!is_complete(*backup)) {
@@ -112,6 +119,7 @@ class Checker {
 
   BackupStore& store_;
   const std::function<Result<void>(const BackupCheck&)>& progress_;
+  const BackupKeys& keys_;
   BackupCheck found_;
   // The chains after each bundle, by its record in the list and the chains before it.
   std::map<std::pair<std::string, ShardChains::Links>, Result<ShardChains::Links>> bundles_;
@@ -212,8 +220,9 @@ Result<void> ShardChains::check(const schema::GroupState& state) const {
 }
 
 Result<BackupCheck> check_backups(BackupStore& store,
-                                  const std::function<Result<void>(const BackupCheck&)>& progress) {
-  return Checker(store, progress).run();
+                                  const std::function<Result<void>(const BackupCheck&)>& progress,
+                                  const BackupKeys& keys) {
+  return Checker(store, progress, keys).run();
 }
 
 }  // namespace lignum::net

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/backup/backup_folder.h"
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_store.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
@@ -79,12 +80,15 @@ struct BackupCheck {
   std::vector<std::string> damage;
   // The same for sound backups that lack records.
   std::vector<std::string> incomplete;
+  // The same for backups that were not read, because BackupKeys::check() refuses them.
+  std::vector<std::string> unverified;
 };
 
 // Reads every object of every backup in a store, and checks that each backup can be restored:
 // hashes, lengths, the batches in the bundles, and that no record is missing. Needs no cluster.
 // Fails if the store does. `progress` is called after each object; an error ends the check.
 [[nodiscard]] Result<BackupCheck> check_backups(
-    BackupStore& store, const std::function<Result<void>(const BackupCheck&)>& progress);
+    BackupStore& store, const std::function<Result<void>(const BackupCheck&)>& progress,
+    const BackupKeys& keys = {});
 
 }  // namespace lignum::net

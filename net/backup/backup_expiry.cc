@@ -41,7 +41,7 @@ class Expiry {
       TRY(remove_objects());
     } else if (is_damage(known.error())) {
       expired_.trouble =
-          "no data is deleted until a damaged backup has expired: " + known.error().message();
+          "no data is deleted until an unreadable backup has expired: " + known.error().message();
     } else {
       return std::unexpected(known.error());
     }
@@ -164,6 +164,7 @@ Result<BackupAges> read_ages(BackupFolder& folder) {
   for (const std::string& name : names) {
     const auto backup = folder.backup(name);
     if (!backup && !is_damage(backup.error())) return std::unexpected(backup.error());
+    if (backup && !folder.keys().accepts_signer(*backup)) continue;
     if (name == names.front())
       ages.missing = backup ? missing_in(*backup) : backup.error().message();
     if (!backup) continue;

@@ -27,6 +27,8 @@ struct BackupAges {
   // incomplete one is repeated at most once an hour. A backup from the future does not count.
   [[nodiscard]] TimeUs due(TimeUs now, TimeUs every) const;
 };
+// Ignores backups whose signer the folder's keys do not accept: a forged one must not postpone the
+// next backup.
 [[nodiscard]] Result<BackupAges> read_ages(BackupFolder& folder);
 
 struct Expired {

@@ -1,5 +1,6 @@
 #include "net/backup/backup_folder.h"
 
+#include <openssl/crypto.h>
 #include <openssl/evp.h>
 
 #include <algorithm>
@@ -8,7 +9,6 @@
 #include <cstddef>
 #include <expected>
 #include <functional>
-#include <iterator>
 #include <span>
 #include <string>
 #include <string_view>
@@ -16,9 +16,11 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_store.h"
 #include "net/backup/bundle.h"
 #include "net/proto/backup.pb.h"
+#include "net/tls/cluster_keys.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -33,6 +35,10 @@ namespace {
 constexpr std::size_t kHashBytes = 32;
 constexpr std::size_t kClusterDigits = 32;
 constexpr std::size_t kDateDigits = 8;
+// The tag and the length of the seal, as a protobuf field.
+constexpr std::string_view kSealStart = "\x7a\x60";
+constexpr std::size_t kSignatureBytes = 64;
+constexpr std::size_t kSealBytes = kSealStart.size() + kSignatureBytes + kHashBytes;
 
 std::string hash_of(Bytes bytes) {
   std::string hash(kHashBytes, '\0');
@@ -62,6 +68,62 @@ Result<Message> decode(Bytes bytes, std::string_view name) {
   Message message;
   if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return message;
   return fail(Errc::kCorrupt, fmt::format("{} cannot be decoded", name));
+}
+
+std::string digest_for_seal(std::string_view place, std::string_view message) {
+  const std::string text = fmt::format("{}\n{}", place, message);
+  return hash_of(std::as_bytes(std::span(text)));
+}
+
+// Returns the bytes of a BackupRecord or an OpenBackup, followed by its seal.
+template <class Message>
+Result<std::string> encode_sealed(const Message& message, std::string_view place,
+                                  const BackupKeys& keys, const BackupSigner& sign) {
+  const std::string bytes = message.SerializeAsString();
+  const std::string digest = digest_for_seal(place, bytes);
+  TRY_ASSIGN(signature, sign(digest));
+  if (!BackupSignature{
+          .public_key = message.cluster_key(), .digest = digest, .signature = signature}
+           .is_valid()) {
+    return fail(Errc::kUnavailable, "the cluster's token changed during the backup; try again");
+  }
+  std::string mac(kHashBytes, '\0');
+  if (!message.key_id().empty()) {
+    TRY_ASSIGN(key, keys.find(message.key_id()));
+    mac = key->authenticate(digest);
+  }
+  return fmt::format("{}{}{}{}", bytes, kSealStart, signature, mac);
+}
+
+// Decodes the result of encode_sealed(). The HMAC is checked only if `keys` has its key.
+template <class Message>
+Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_view place,
+                              const BackupKeys& keys) {
+  const auto altered = [path](std::string_view why) {
+    return fail(Errc::kCorrupt, fmt::format("{} is damaged or forged: {}", path, why));
+  };
+  const std::string_view text(reinterpret_cast<const char*>(file.data()), file.size());
+  if (text.size() < kSealBytes || !text.substr(text.size() - kSealBytes).starts_with(kSealStart)) {
+    return altered("it has no signature");
+  }
+  const std::size_t size = text.size() - kSealBytes;
+  TRY_ASSIGN(message, decode<Message>(file.first(size), path));
+  const std::string digest = digest_for_seal(place, text.substr(0, size));
+  const BackupSignature signature{
+      .public_key = message.cluster_key(),
+      .digest = digest,
+      .signature = text.substr(size + kSealStart.size(), kSignatureBytes)};
+  if (!signature.is_valid()) return altered("its signature is wrong");
+  // The id appears in messages.
+  if (message.key_id().size() > kHashBytes || !are_digits(message.key_id())) {
+    return altered("the id of its backup key is malformed");
+  }
+  const auto key = keys.find(message.key_id());
+  if (key && CRYPTO_memcmp((*key)->authenticate(digest).data(), file.last(kHashBytes).data(),
+                           kHashBytes) != 0) {
+    return altered(fmt::format("it was not written with backup key {}", message.key_id()));
+  }
+  return message;
 }
 
 Error named(const Error& error, std::string_view name) {
@@ -200,7 +262,8 @@ Result<schema::BackupRecord> BackupFolder::backup(const std::string& name) {
                return fail(Errc::kCorrupt,
                            fmt::format("{} is damaged: its hash is {}", path, hash));
              }));
-  TRY_ASSIGN(backup, decode<schema::BackupRecord>(bytes, path));
+  TRY_ASSIGN(backup,
+             decode_sealed<schema::BackupRecord>(bytes, path, path_of(Part::kBackups), keys_));
   if (backup.format() > kBackupFormat) {
     return fail(Errc::kUnsupported,
                 fmt::format("{} is from a newer version of Lignum: use that one", path));
@@ -212,8 +275,10 @@ Result<schema::BackupRecord> BackupFolder::backup(const std::string& name) {
   return backup;
 }
 
-Result<std::string> BackupFolder::put_backup(const schema::BackupRecord& backup) {
-  const std::vector<std::byte> bytes = encode(backup);
+Result<std::string> BackupFolder::put_backup(const schema::BackupRecord& backup,
+                                             const BackupSigner& sign) {
+  TRY_ASSIGN(sealed, encode_sealed(backup, path_of(Part::kBackups), keys_, sign));
+  const Bytes bytes = std::as_bytes(std::span(sealed));
   std::string name = fmt::format("{}-{}", backup_time(order_of(backup)), to_digits(hash_of(bytes)));
   TRY(store_.put(path_of(Part::kBackups) + "/" + name, bytes));
   return name;
@@ -229,6 +294,12 @@ std::string BackupFolder::path_of(const schema::ObjectName& object) const {
 
 Result<schema::ObjectName> BackupFolder::put_data(Bytes bytes) {
   schema::ObjectName object;
+  std::vector<std::byte> encrypted;
+  if (!keys_.encryption.empty()) {
+    encrypted = keys_.encryption.front().encrypt(bytes);
+    bytes = encrypted;
+    object.set_key_id(keys_.writing_id());
+  }
   object.set_sha256(hash_of(bytes));
   object.set_bytes(bytes.size());
   TRY(store_.put(path_of(object), bytes));
@@ -239,13 +310,18 @@ Result<schema::ObjectName> BackupFolder::put_data(Bytes bytes) {
 
 Result<std::vector<std::byte>> BackupFolder::get_data(const schema::ObjectName& object) {
   const std::string name = path_of(object);
-  return get_checked(store_, name, [&](Bytes bytes) -> Result<void> {
+  auto stored = get_checked(store_, name, [&](Bytes bytes) -> Result<void> {
     if (bytes.size() == object.bytes() && hash_of(bytes) == object.sha256()) return {};
     return fail(Errc::kCorrupt, bytes.size() == object.bytes()
                                     ? fmt::format("{} is damaged: its bytes have changed", name)
                                     : fmt::format("{} is damaged: it has {} bytes instead of {}",
                                                   name, bytes.size(), object.bytes()));
   });
+  if (!stored || object.key_id().empty()) return stored;
+  const auto key = keys_.find(object.key_id());
+  auto plaintext = key ? (*key)->decrypt(*stored) : std::unexpected(key.error());
+  if (!plaintext) return std::unexpected(named(plaintext.error(), name));
+  return plaintext;
 }
 
 Result<schema::ObjectName> BackupFolder::put_state(const schema::GroupState& state) {
@@ -303,24 +379,14 @@ Result<std::vector<Entry>> BackupFolder::bundle(GroupId group, const schema::Bun
 Result<schema::OpenBackup> BackupFolder::open_backup(const std::string& name) {
   const std::string path = path_of(Part::kOpen) + "/" + name;
   TRY_ASSIGN(bytes, store_.get(path));
-  if (bytes.size() >= kHashBytes) {
-    const Bytes message = Bytes(bytes).subspan(kHashBytes);
-    const std::string hash = hash_of(message);
-    if (std::ranges::equal(std::as_bytes(std::span(hash)), Bytes(bytes).first(kHashBytes))) {
-      return decode<schema::OpenBackup>(message, path);
-    }
-  }
-  return fail(Errc::kCorrupt, fmt::format("{} is damaged", path));
+  return decode_sealed<schema::OpenBackup>(bytes, path, path, keys_);
 }
 
-Result<void> BackupFolder::put_open(const std::string& name, const schema::OpenBackup& open) {
-  // It is replaced again and again, so its name cannot have the hash.
-  const std::vector<std::byte> message = encode(open);
-  const std::string hash = hash_of(message);
-  std::vector<std::byte> bytes;
-  std::ranges::copy(std::as_bytes(std::span(hash)), std::back_inserter(bytes));
-  bytes.insert(bytes.end(), message.begin(), message.end());
-  return store_.put(path_of(Part::kOpen) + "/" + name, bytes);
+Result<void> BackupFolder::put_open(const std::string& name, const schema::OpenBackup& open,
+                                    const BackupSigner& sign) {
+  const std::string path = path_of(Part::kOpen) + "/" + name;
+  TRY_ASSIGN(sealed, encode_sealed(open, path, keys_, sign));
+  return store_.put(path, std::as_bytes(std::span(sealed)));
 }
 
 ShardKey key_of(const schema::BundleShard& shard) {

@@ -5,19 +5,29 @@
 //     CLUSTER/data/SHA256            bundles (bundle.h), and messages of net/proto/backup.proto:
 //                                    GroupState and BundleList
 //     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
-//     CLUSTER/open/TIME[-GROUP]      the SHA-256 of an OpenBackup, and the OpenBackup
+//     CLUSTER/open/TIME[-GROUP]      OpenBackup
 //
 // CLUSTER is the cluster's id, SHA256 the hash of the object's bytes, both as hexadecimal digits.
 // TIME is the backup's moment in UTC, but always later than that of the backup before.
+//
+// With a backup key, the objects in data/ are encrypted (backup_keys.h). The other files end with a
+// seal, which has the form of field 15 of their message:
+//
+//     0x7a 0x60 | signature by `cluster_key`, 64 bytes | HMAC by the key `key_id` or zeros, 32
+//     bytes
+//
+// Both cover the SHA-256 of "CLUSTER/backups" or "CLUSTER/open/NAME", a line feed and the message.
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_store.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
@@ -43,28 +53,37 @@ inline constexpr std::uint32_t kBackupFormat = 1;
 // When a backup began, by the clock of the store.
 [[nodiscard]] TimeUs begun_at(const schema::BackupRecord& backup);
 
-// True if an error of BackupFolder is about the object: it is damaged, missing, archived, or from a
-// newer version. After other errors nothing is known of the object, because the store has failed.
+// True if an error of BackupFolder is about the object: it is damaged, missing, archived, from a
+// newer version, or its key is missing. After other errors nothing is known of the object, because
+// the store has failed.
 [[nodiscard]] bool is_damage(const Error& error);
+
+// Returns the cluster's signature of a digest, as ClusterReader::sign() does.
+using BackupSigner = std::function<Result<std::string>(const std::string& digest)>;
 
 // Reads and writes the objects of one cluster. Everything that is read was checked: size and hash,
 // and that it can be decoded. Errors name the object: kCorrupt if it is damaged, kNotFound if it is
-// missing, kUnsupported if it is archived or from a newer version.
+// missing, kUnsupported if it is archived, from a newer version, or encrypted with an unknown key.
+//
+// A seal is checked against the keys that its own message names, which a forger can choose. Callers
+// that rely on the content must also compare those with trusted keys: see BackupKeys::check().
 class BackupFolder {
  public:
   // `cluster` is the folder's name. `store` must outlive this object.
-  BackupFolder(BackupStore& store, std::string cluster)
-      : store_(store), cluster_(std::move(cluster)) {}
+  BackupFolder(BackupStore& store, std::string cluster, BackupKeys keys = {})
+      : store_(store), cluster_(std::move(cluster)), keys_(std::move(keys)) {}
 
   // The names of the folders of clusters in a store.
   [[nodiscard]] static Result<std::vector<std::string>> clusters(BackupStore& store);
   [[nodiscard]] const std::string& cluster() const { return cluster_; }
+  [[nodiscard]] const BackupKeys& keys() const { return keys_; }
 
   // The names of the backups, the newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();
   [[nodiscard]] Result<schema::BackupRecord> backup(const std::string& name);
-  // Returns its name.
-  [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup);
+  // Returns its name. kUnavailable if `sign` does not use the key that the record names.
+  [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
+                                               const BackupSigner& sign);
 
   // As in BackupStore, for one of the three folders.
   enum class Part : std::uint8_t { kData, kBackups, kOpen };
@@ -90,7 +109,8 @@ class BackupFolder {
                                                   const schema::BundleRecord& record);
 
   [[nodiscard]] Result<schema::OpenBackup> open_backup(const std::string& name);
-  [[nodiscard]] Result<void> put_open(const std::string& name, const schema::OpenBackup& open);
+  [[nodiscard]] Result<void> put_open(const std::string& name, const schema::OpenBackup& open,
+                                      const BackupSigner& sign);
 
  private:
   [[nodiscard]] std::string path_of(Part part) const;
@@ -98,6 +118,7 @@ class BackupFolder {
 
   BackupStore& store_;
   const std::string cluster_;
+  const BackupKeys keys_;
 };
 
 // The records [first, end) that a list has of a shard without a gap.

@@ -1,6 +1,7 @@
 #include "net/backup/backup_run.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <iterator>
@@ -44,7 +45,8 @@ class BackupRun {
         store_(store),
         options_(options),
         facts_(std::move(facts)),
-        folder_(store, cluster_name(facts_.id)) {}
+        folder_(store, cluster_name(facts_.id),
+                {.clusters = {facts_.key}, .encryption = options.keys}) {}
 
   // kNotFound if something that it needs has disappeared meanwhile. In the last attempt a stream
   // that was deleted makes the backup incomplete instead.
@@ -64,6 +66,9 @@ class BackupRun {
   };
 
   [[nodiscard]] Result<void> find_last();
+  // Makes `last` the backup whose objects are reused.
+  void adopt(const std::string& name, const schema::BackupRecord& last);
+  [[nodiscard]] Result<void> put_open(const std::string& name, schema::OpenBackup open);
   [[nodiscard]] Result<void> find_unfinished();
   void read_states();
   // Fails only if no group can be read.
@@ -100,6 +105,7 @@ class BackupRun {
   const BackupOptions& options_;
   ClusterReader::Cluster facts_;
   BackupFolder folder_;
+  const BackupSigner sign_ = [this](const std::string& digest) { return cluster_.sign(digest); };
   std::map<GroupId, Source> sources_;
   std::string last_name_;
   TimeUs last_order_ = 0;
@@ -121,32 +127,64 @@ class BackupRun {
 };
 
 Result<void> BackupRun::find_last() {
-  TRY_ASSIGN(backups, folder_.objects(Part::kBackups));
-  for (auto each = backups.rbegin(); each != backups.rend(); ++each) {
-    const auto backup = folder_.backup(each->first);
+  TRY_ASSIGN(names, folder_.backups());
+  std::size_t foreign = 0;
+  for (const std::string& name : names) {
+    const auto backup = folder_.backup(name);
     if (!backup) {
       if (!is_damage(backup.error())) return std::unexpected(backup.error());
       outcome_.remarks.push_back(backup.error().message());
       continue;
     }
-    last_name_ = each->first;
-    last_order_ = order_of(*backup);
-    last_locked_until_ = backup->locked_until_us();
-    for (const schema::GroupBackup& group : backup->groups()) {
-      if (!group.has_list()) continue;
-      auto state = folder_.state(group);
-      if (state) {
-        Source& source = sources_[GroupId(group.group())];
-        source.last = group;
-        source.last_state = *std::move(state);
-      } else {
-        copy_whole(GroupId(group.group()), state.error());
-      }
+    // A forgotten setting must not publish all records.
+    if (!backup->key_id().empty() && options_.keys.empty()) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("the last backup is encrypted with backup key {}: give the key file "
+                              "(backup.key_file, or --key-file), or choose another location for "
+                              "unencrypted backups",
+                              backup->key_id()));
     }
+    // Reusing the objects of a forged backup would put a genuine signature on them.
+    if (!folder_.keys().accepts_signer(*backup)) {
+      ++foreign;
+      continue;
+    }
+    last_order_ = order_of(*backup);
+    // After a rotation everything is copied again, so that the old key can be retired.
+    if (backup->key_id() == folder_.keys().writing_id()) adopt(name, *backup);
     break;
+  }
+  if (foreign > 0) {
+    outcome_.remarks.push_back(
+        fmt::format("ignored {} of the newest backups, which the cluster's current key did not "
+                    "sign; unless the "
+                    "token was rotated, they are forged",
+                    foreign));
   }
   if (ended_) return std::unexpected(*ended_);
   return {};
+}
+
+void BackupRun::adopt(const std::string& name, const schema::BackupRecord& last) {
+  last_name_ = name;
+  last_locked_until_ = last.locked_until_us();
+  for (const schema::GroupBackup& group : last.groups()) {
+    if (!group.has_list()) continue;
+    auto state = folder_.state(group);
+    if (state) {
+      Source& source = sources_[GroupId(group.group())];
+      source.last = group;
+      source.last_state = *std::move(state);
+    } else {
+      copy_whole(GroupId(group.group()), state.error());
+    }
+  }
+}
+
+Result<void> BackupRun::put_open(const std::string& name, schema::OpenBackup open) {
+  open.set_cluster_key(facts_.key);
+  open.set_key_id(folder_.keys().writing_id());
+  return folder_.put_open(name, open, sign_);
 }
 
 Result<void> BackupRun::find_unfinished() {
@@ -184,6 +222,8 @@ GroupCopy::Last BackupRun::known_of(GroupId group, const Source& source) {
   for (const std::string& name : source.open) {
     const auto open = folder_.open_backup(name);
     if (!open || open->lists_size() != 1) continue;
+    if (open->cluster_key() != facts_.key || open->key_id() != folder_.keys().writing_id())
+      continue;
     // A backup that is still running may have got beyond this one's moment.
     const TimeUs end = end_of(open->lists(0));
     if (end <= end_of(known.list) || end > moment_) continue;
@@ -273,7 +313,7 @@ Result<void> BackupRun::hold_last() {
   for (const auto& [group, source] : sources_) {
     if (source.last) *open.add_base() = *source.last;
   }
-  TRY(folder_.put_open(backup_time(moment_), open));
+  TRY(put_open(backup_time(moment_), std::move(open)));
   superseded_.insert(backup_time(moment_));
   // expire_backups() deletes a backup before it reads open/. So if the last backup is still there,
   // the file will be seen.
@@ -315,7 +355,7 @@ Result<GroupCopy::Copied> BackupRun::copy_records(GroupId group, const Source& s
     *open.add_lists() = list;
     const std::string name = fmt::format("{}-{}", backup_time(moment_), group.value());
     superseded_.insert(name);
-    auto kept = folder_.put_open(name, open);
+    auto kept = put_open(name, std::move(open));
     if (!kept) ended_ = kept.error();
     return kept;
   };
@@ -451,7 +491,8 @@ Result<void> BackupRun::copy_catalogue() {
   backup.set_format(kBackupFormat);
   backup.set_command_version(catalogue.command_version);
   backup.set_cluster_id(facts_.id);
-  backup.set_cluster_key(catalogue.cluster_key);
+  backup.set_cluster_key(facts_.key);
+  backup.set_key_id(folder_.keys().writing_id());
   backup.set_moment_us(moment_);
   if (moment_ <= last_order_) backup.set_order_us(last_order_ + 1);
   // Keys of streams begin with 't' (server/meta/meta_state.h).
@@ -476,7 +517,7 @@ Result<void> BackupRun::finish() {
   TRY_ASSIGN(policy, store_.policy());
   std::ranges::move(policy.warnings, std::back_inserter(outcome_.remarks));
   if (policy.lock_us) TRY(lock_objects(*policy.lock_us));
-  TRY_ASSIGN(name, folder_.put_backup(outcome_.backup));
+  TRY_ASSIGN(name, folder_.put_backup(outcome_.backup, sign_));
   outcome_.name = std::move(name);
   // From now on the backup itself protects its objects. One may have gone just before.
   if (auto there = check_objects(); !there) {

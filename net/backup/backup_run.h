@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_store.h"
 #include "net/backup/bundle.h"
 #include "net/backup/cluster_reader.h"
@@ -28,6 +29,8 @@ struct BackupOptions {
     return Result<void>();
   };
   std::size_t bundle_bytes = kBundleBytes;
+  // The first key encrypts the backup. Empty: it is not encrypted.
+  std::vector<BackupKey> keys{};
 };
 
 struct BackupOutcome {
@@ -55,6 +58,9 @@ inline constexpr TimeUs kUnfinishedForUs = TimeUs{3} * 24 * 3600 * 1'000'000;
 // keeps what the last one has of it, and is not complete. Fails if no group can be read, if the
 // store fails, or with kCancelled from the cluster. Blocks; one request at a time, to the cluster
 // or to the store. Several may run at once on one store; they only do double work.
+//
+// Objects are reused only from a backup that has the same signer and the same backup key.
+// kInvalidArgument if the last backup is encrypted and `options` has no key.
 [[nodiscard]] Result<BackupOutcome> make_backup(ClusterReader& cluster, BackupStore& store,
                                                 const BackupOptions& options);
 

@@ -58,7 +58,7 @@ Result<ClusterReader::Cluster> ClusterReader::cluster() {
     schema::ClusterRecord record;
     if (pair.key() != kClusterKey || !record.ParseFromString(pair.value())) continue;
     if (record.groups().empty()) break;
-    Cluster cluster{.id = record.cluster_id(), .groups = {}};
+    Cluster cluster{.id = record.cluster_id(), .groups = {}, .key = page.reply.cluster_key()};
     for (const std::uint32_t group : record.groups()) cluster.groups.emplace_back(group);
     return cluster;
   }
@@ -82,6 +82,13 @@ Result<ClusterReader::Times> ClusterReader::times(GroupId group) {
   request.mutable_read_group()->set_group(group.value());
   TRY_ASSIGN(page, read_group(std::move(request)));
   return Times{.closed = page.reply.closed_time_us(), .now = page.reply.now_us()};
+}
+
+Result<std::string> ClusterReader::sign(const std::string& digest) {
+  wire::Request request;
+  request.mutable_read_group()->set_sign(digest);
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  return page.reply.signature();
 }
 
 Result<ClusterReader::State> ClusterReader::state(GroupId group) {
@@ -122,7 +129,6 @@ Result<bool> ClusterReader::read_state(GroupId group, State& out) {
     }
     if (more) after = page.part.pairs().rbegin()->key();
     out.command_version = std::max(out.command_version, reply.command_version());
-    out.cluster_key = reply.cluster_key();
     out.state.MergeFrom(page.part);
   }
   out.state.set_group(group.value());

@@ -25,6 +25,7 @@ class ClusterReader {
   struct Cluster {
     std::string id;               // 16 bytes
     std::vector<GroupId> groups;  // data groups, ascending
+    std::string key;              // its public key
   };
   [[nodiscard]] Result<Cluster> cluster();
 
@@ -39,7 +40,6 @@ class ClusterReader {
   struct State {
     schema::GroupState state;
     std::uint32_t command_version = 0;
-    std::string cluster_key;
   };
   // Pairs of a data group may be from different moments. Those of group 0 are from one.
   [[nodiscard]] Result<State> state(GroupId group);
@@ -50,6 +50,9 @@ class ClusterReader {
   };
   // Returns the next batches appended after `after`, up to and including `until`.
   [[nodiscard]] Result<Batches> batches(GroupId group, TimeUs after, TimeUs until);
+
+  // Has the cluster sign the SHA-256 digest of a backup's file (ClusterKeys::sign_backup()).
+  [[nodiscard]] Result<std::string> sign(const std::string& digest);
 
  private:
   struct Page {

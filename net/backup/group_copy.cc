@@ -20,6 +20,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
+#include "storage/format/event_lead.h"
 
 namespace lignum::net {
 
@@ -74,6 +75,8 @@ void ShardWalk::add(const Entry& batch) {
   }
   step.next = header.base_offset + header.record_count;
   step.last_append = header.append_time;
+  step.stated.set_event_lead_us(
+      std::max(step.stated.event_lead_us(), event_lead(header.event_time_max, header.append_time)));
   meet(header.shard, step);
 }
 

@@ -71,7 +71,7 @@ Result<BackupOutcome> make_live_backup(const LiveBackup& backup, BackupStore& st
     if (backup.stop) return fail(Errc::kCancelled, "interrupted");
     return {};
   };
-  return make_backup(cluster, store, {.progress = progress});
+  return make_backup(cluster, store, {.progress = progress, .keys = backup.keys});
 }
 
 std::string describe(const Expired& expired) {

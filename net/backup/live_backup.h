@@ -9,8 +9,10 @@
 #include <functional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/backup/backup_expiry.h"
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_run.h"
 #include "net/backup/backup_store.h"
 #include "net/client/client.h"
@@ -51,6 +53,8 @@ struct LiveBackup {
   ProgressMeter& meter;
   // When it becomes true, the backup ends with kCancelled within a second.
   const std::atomic<bool>& stop;
+  // As BackupOptions::keys.
+  std::vector<BackupKey> keys;
 };
 
 // Connects to the cluster, and calls make_backup(). Blocks.

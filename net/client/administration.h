@@ -57,6 +57,26 @@ struct NodeCertificateStat {
   std::string trouble;
 };
 
+// A resource that the callers of a node share; see docs/limits.md.
+struct NodePoolStat {
+  struct Account {
+    // A user or an IP address. Empty unless it is the caller, or the caller may list users.
+    std::string name;
+    // "read", "write" or "connections".
+    std::string use;
+    std::uint64_t used = 0;
+  };
+
+  std::string name;
+  // True if `size` and `used` are bytes.
+  bool in_bytes = false;
+  std::uint64_t size = 0, used = 0;
+  // Requests that wait now; and totals since the node started.
+  std::uint64_t waiting = 0, waits = 0, refusals = 0;
+  // At most five, largest first.
+  std::vector<Account> largest{};
+};
+
 struct NodeStat {
   std::string cluster_id;  // hexadecimal
   NodeId node;
@@ -81,6 +101,7 @@ struct NodeStat {
   std::optional<NodeBackupStat> backup{};
   // Empty while the node has none.
   std::optional<NodeCertificateStat> certificate{};
+  std::vector<NodePoolStat> pools{};
 };
 
 struct ClusterMember {
@@ -174,6 +195,10 @@ struct User {
   std::vector<AccessRule> rules;
   // Bytes per second on each node. 0: no limit.
   std::uint64_t write_rate = 0, read_rate = 0;
+  // CPU time for searches on each node, in percent of one core. 0: no limit.
+  std::uint32_t search_cpu = 0;
+  // Limit for the shards of the streams that the user has created. Empty: 10,000.
+  std::optional<std::uint32_t> max_shards = {};
   struct Key {
     std::uint32_t number = 0;
     TimeUs created = 0;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <future>
 #include <optional>
 #include <span>
@@ -60,6 +61,11 @@ class AskingClient : public Client {
                                                              Retry retry, Payload payload) = 0;
   // Looks up a stream.
   [[nodiscard]] Result<wire::StreamInfo> resolve(std::string_view name);
+
+ protected:
+  // list_streams(), which passes each stream to `admit` as it arrives, and fails if that does.
+  [[nodiscard]] Result<std::vector<StreamDescription>> list_admitted(
+      const std::function<Result<void>(const StreamDescription&)>& admit);
 
  private:
   // False if no other node than the one that is asked can answer (ClientOptions::only_endpoints).

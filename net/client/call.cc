@@ -50,6 +50,7 @@ bool changes_something(const wire::Request& request) {
     case wire::Request::kDescribeStream:
     case wire::Request::kStat:
     case wire::Request::kPing:
+    case wire::Request::kCancel:
     case wire::Request::BODY_NOT_SET:
       return false;
   }

@@ -2,8 +2,10 @@
 
 // A request of the client and its result, as passed between the client's cores.
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -49,6 +51,9 @@ struct Call {
   CallHandler done;
   // Gets the error of each attempt that is repeated. Runs on the thread of `done`; may be null.
   std::function<void(const Error&)> on_retry{};
+  // Of a search; may be null. Within ClientCore::kCancelPollEvery after it becomes true, the node
+  // is told to stop, and the call ends with kCancelled.
+  std::shared_ptr<const std::atomic<bool>> cancelled{};
 };
 
 // The group whose leader has to serve a request without a shard. Empty: any node can.

@@ -175,7 +175,8 @@ Result<std::unique_ptr<Tail>> ClientShell::tail(TailOptions options) {
   return tail_for({}, std::move(options));
 }
 
-Result<std::unique_ptr<Tail>> ClientShell::tail_for(const std::string& user, TailOptions options) {
+Result<std::unique_ptr<Tail>> ClientShell::tail_for(const std::string& user, TailOptions options,
+                                                    const std::string& account) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   TailReader::Options reader{
       .tail = std::move(options),
@@ -184,8 +185,8 @@ Result<std::unique_ptr<Tail>> ClientShell::tail_for(const std::string& user, Tai
       .backoff = {},
       .seed = 0};
   const auto state = std::make_shared<TailState>(std::move(reader));
-  boost::asio::post(*io_, [this, state, user] {
-    tails_.push_back({.state = state, .user = user, .wakeup = 0});
+  boost::asio::post(*io_, [this, state, user, account] {
+    tails_.push_back({.state = state, .user = user, .wakeup = 0, .account = account});
     turn();
   });
   // The tail keeps the io_context alive. After the client is destroyed, posted tasks are not run.

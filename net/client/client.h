@@ -41,6 +41,8 @@ namespace lignum {
 struct Field {
   std::string name;
   std::string value;
+  // Kafka clients see a null header value instead of `value`, which is empty.
+  bool null_value = false;
 };
 
 // A record to append.
@@ -54,6 +56,11 @@ struct Record {
   std::optional<Level> level;
   // Names must not be "level".
   std::vector<Field> fields;
+  // A tombstone: Kafka clients see null instead of `value`, which is empty.
+  bool null_value = false;
+  // Overrides the choice by key. The append fails with kNotFound if there is no such shard.
+  // append_expecting() ignores it.
+  std::optional<ShardNumber> shard = std::nullopt;
 };
 
 [[nodiscard]] std::vector<std::byte> to_bytes(std::string_view text);
@@ -62,6 +69,7 @@ struct Record {
 struct FieldView {
   std::string_view name;
   std::string_view value;
+  bool null_value = false;
 };
 struct BorrowedRecord {
   std::optional<TimeMs> time;
@@ -69,6 +77,8 @@ struct BorrowedRecord {
   Bytes value;
   std::optional<Level> level;
   std::span<const FieldView> fields;
+  bool null_value = false;
+  std::optional<ShardNumber> shard = std::nullopt;
 };
 
 // The position of an appended record.
@@ -145,6 +155,8 @@ struct StreamOptions {
   std::optional<std::uint32_t> shards;
   std::optional<std::chrono::milliseconds> retention;  // negative: for ever
   std::optional<std::int64_t> retention_bytes;         // -1: unlimited
+  // Topic settings by name (docs/kafka.md). They take precedence over the retention above.
+  std::map<std::string, std::string> config{};
 };
 
 // Settings that are absent stay as they are. The number of shards cannot change.
@@ -199,6 +211,8 @@ struct ReadRecord {
   // Nanoseconds after event_time, below 1,000,000. Only records that were pushed to the Loki or
   // OpenTelemetry endpoint have them.
   std::optional<std::uint32_t> event_nanos = std::nullopt;
+  // As in Record.
+  bool null_value = false;
 };
 
 // Requested records that no longer exist (kTrimmed), or that the node cannot read (kCorrupt, kIo).
@@ -263,6 +277,9 @@ struct TailStart {
   std::uint64_t count = 0;  // kLast: this many records of the merged order (after the filter)
   Offset offset;            // kOffset: one shard only
   std::string cursor;       // kCursor: text from Tail::cursor()
+  // kTime: start early enough for every record whose own timestamp is at or after `time`, even if
+  // its writer's clock was ahead. Older records are returned too, unless the query excludes them.
+  bool by_event_time = false;
 };
 
 struct TailOptions {
@@ -289,6 +306,9 @@ struct TailOptions {
   bool skip_gaps = false;
   // Limit for the bytes of batches in memory.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
+  // Is told the approximate memory of the tail when that changes: its shards, batches and counts.
+  // An error ends the tail. Called as `filter` is, possibly after the tail was destroyed.
+  std::function<Result<void>(std::size_t bytes)> on_memory = {};
 };
 
 // Reads several streams as one. Records are ordered by (append time, stream, shard, offset); the

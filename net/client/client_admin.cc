@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <future>
 #include <map>
 #include <optional>
@@ -126,6 +127,11 @@ Result<StreamDescription> AskingClient::create_stream(std::string_view name,
   if (options.retention_bytes) {
     body.set_retention_bytes(*options.retention_bytes);
   }
+  for (const auto& [setting, value] : options.config) {
+    wire::ConfigEntry& entry = *body.add_config();
+    entry.set_name(setting);
+    entry.set_value(value);
+  }
   // Safe to repeat: creating an existing stream with the same settings returns it.
   TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
   if (!response.has_create_stream()) {
@@ -153,6 +159,11 @@ Result<StreamDescription> AskingClient::change_stream(std::string_view name,
 }
 
 Result<std::vector<StreamDescription>> AskingClient::list_streams() {
+  return list_admitted([](const StreamDescription&) { return Result<void>(); });
+}
+
+Result<std::vector<StreamDescription>> AskingClient::list_admitted(
+    const std::function<Result<void>(const StreamDescription&)>& admit) {
   std::vector<StreamDescription> streams;
   std::string after;
   for (bool more = true; more;) {
@@ -169,7 +180,7 @@ Result<std::vector<StreamDescription>> AskingClient::list_streams() {
         return std::unexpected(wrong_answer());
       }
       after = stream.name();
-      streams.push_back(description_of(stream));
+      TRY(admit(streams.emplace_back(description_of(stream))));
     }
     more = page.more() && page.streams_size() > 0;
   }
@@ -399,6 +410,8 @@ wire::User encode_user(const User& user) {
   }
   out.set_write_rate(user.write_rate);
   out.set_read_rate(user.read_rate);
+  out.set_search_cpu(user.search_cpu);
+  if (user.max_shards) out.set_max_shards(*user.max_shards);
   return out;
 }
 
@@ -407,6 +420,8 @@ User decode_user(const wire::User& user) {
            .rules = {},
            .write_rate = user.write_rate(),
            .read_rate = user.read_rate(),
+           .search_cpu = user.search_cpu(),
+           .max_shards = user.has_max_shards() ? std::optional(user.max_shards()) : std::nullopt,
            .keys = {}};
   for (const wire::Rule& rule : user.rules()) out.rules.emplace_back(rule.right(), rule.names());
   for (const wire::UserKey& key : user.keys()) {

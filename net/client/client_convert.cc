@@ -91,6 +91,24 @@ StreamDescription description_of(const wire::DescribeStreamReply& reply) {
   return description;
 }
 
+namespace {
+
+NodePoolStat pool_stat_of(const wire::PoolStatus& pool) {
+  NodePoolStat stat{.name = pool.name(),
+                    .in_bytes = pool.in_bytes(),
+                    .size = pool.size(),
+                    .used = pool.used(),
+                    .waiting = pool.waiting(),
+                    .waits = pool.waits(),
+                    .refusals = pool.refusals()};
+  for (const wire::PoolAccount& account : pool.largest()) {
+    stat.largest.push_back({.name = account.name(), .use = account.use(), .used = account.used()});
+  }
+  return stat;
+}
+
+}  // namespace
+
 NodeStat stat_of(const wire::StatReply& reply) {
   NodeStat stat;
   stat.cluster_id = hexadecimal(reply.cluster_id());
@@ -110,6 +128,9 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.insecure = reply.insecure();
   stat.appended_records = reply.appended_records();
   stat.appended_bytes = reply.appended_bytes();
+  for (const wire::PoolStatus& pool : reply.pools()) {
+    stat.pools.push_back(pool_stat_of(pool));
+  }
   if (reply.has_certificate()) {
     const wire::CertificateStatus& certificate = reply.certificate();
     stat.certificate = {.remaining = std::chrono::milliseconds(certificate.remaining_ms()),

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/client/call.h"
 #include "net/client/connection_core.h"
@@ -131,6 +132,10 @@ void ClientCore::call(Call call, Moment now) {
                 .response = {},
                 .payload = {}});
     return;
+  }
+  if (at->second.call.cancelled) {
+    cancellable_.insert(token);
+    cancel_poll_at_ = std::min(cancel_poll_at_, now + kCancelPollEvery);
   }
   attempt(token, at->second, now);
   drain(now);
@@ -410,6 +415,23 @@ void ClientCore::end(std::uint64_t token, CallResult result) {
   tell_unknown(found->second.call, result);
   ended_.push_back({.done = std::move(found->second.call.done), .result = std::move(result)});
   pending_.erase(found);
+  cancellable_.erase(token);
+}
+
+void ClientCore::end_cancelled_calls(Moment now) {
+  for (const std::uint64_t token : std::vector(cancellable_.begin(), cancellable_.end())) {
+    const Pending& pending = pending_.at(token);
+    if (!*pending.call.cancelled) continue;
+    if (parked_.erase({pending.retry_at, token}) > 0) {
+      end(token, {.error = Error(Errc::kCancelled, "the request was cancelled"),
+                  .maybe_processed = pending.maybe_processed,
+                  .response = {},
+                  .payload = {}});
+    } else if (pending.connection) {
+      connections_.at(*pending.connection)->cancel(token);
+    }
+  }
+  cancel_poll_at_ = cancellable_.empty() ? kMomentMax : now + kCancelPollEvery;
 }
 
 void ClientCore::expire(std::uint64_t token, const Pending& pending) {
@@ -469,6 +491,7 @@ void ClientCore::on_message(ConnectionId connection, std::uint64_t generation,
 }
 
 void ClientCore::on_tick(Moment now) {
+  if (now >= cancel_poll_at_) end_cancelled_calls(now);
   if (now >= refresh_at_) refresh_routing(now);
   for (const auto& connection : connections_) {
     connection->on_tick(now);
@@ -510,6 +533,7 @@ void ClientCore::drain(Moment now) {
 
 Moment ClientCore::next_wakeup() const {
   Moment at = parked_.empty() ? refresh_at_ : std::min(refresh_at_, parked_.begin()->first);
+  at = std::min(at, cancel_poll_at_);
   for (const auto& connection : connections_) {
     at = std::min(at, connection->next_wakeup());
   }

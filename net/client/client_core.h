@@ -71,6 +71,8 @@ class ClientCore {
   static constexpr std::size_t kEndpointsMax = 64;
   // How often a client learns of nodes that have joined.
   static constexpr Moment kRefreshEvery = 10 * kSecond;
+  // How often Call::cancelled is read.
+  static constexpr Moment kCancelPollEvery = 200 * kMillisecond;
 
   // Largest number of unfinished calls. Further calls fail with kOverloaded.
   static constexpr std::size_t kCallsMax = 65536;
@@ -158,6 +160,7 @@ class ClientCore {
   [[nodiscard]] std::optional<Error> common_trouble();
   void end(std::uint64_t token, CallResult result);
   void expire(std::uint64_t token, const Pending& pending);
+  void end_cancelled_calls(Moment now);
   void learn(const Pending& pending, const CallResult& result, Moment now);
   // Makes the next endpoint in the list the current one.
   void leave_endpoint();
@@ -193,6 +196,9 @@ class ClientCore {
   std::map<std::uint64_t, Pending> pending_;
   // Waiting calls, ordered by the end of their pause.
   std::set<std::pair<Moment, std::uint64_t>> parked_;
+  // The calls with Call::cancelled, and when to read it next.
+  std::set<std::uint64_t> cancellable_;
+  Moment cancel_poll_at_ = kMomentMax;
   std::vector<Effect> effects_;
   std::vector<Ended> ended_;
 };

@@ -1,5 +1,7 @@
 #include "net/client/client_shell.h"
 
+#include <pthread.h>
+
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <boost/system/error_code.hpp>
@@ -30,6 +32,7 @@
 #include "net/client/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"
+#include "net/wire/searches.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -113,7 +116,10 @@ void ClientShell::close() {
 
 Result<void> ClientShell::start() {
   if (!access_) return std::unexpected(access_.error());
-  thread_ = std::thread([this] { io_->run(); });
+  thread_ = std::thread([this] {
+    ::pthread_setname_np(::pthread_self(), "lignum-client");
+    io_->run();
+  });
   if (options_.connect_later) {
     // Nobody waits for it, but it finds the other nodes of the cluster.
     boost::asio::post(*io_, [this] {
@@ -357,6 +363,7 @@ void ClientShell::on_tail_asks() {
   std::erase_if(tails_, [](const OpenTail& tail) {
     const MutexLock lock(tail.state->mutex);
     // Replies to its open requests are ignored.
+    if (tail.state->abandoned) *tail.cancelled = true;
     return tail.state->abandoned;
   });
   for (OpenTail& tail : tails_) {
@@ -379,6 +386,10 @@ void ClientShell::turn_tail(OpenTail& tail, Moment now) {
     Call call;
     call.request = std::move(request.request);
     call.request.set_acts_for(tail.user);
+    if (is_search(call.request)) {
+      call.request.set_account(tail.account);
+      call.cancelled = tail.cancelled;
+    }
     call.shard = request.shard;
     call.deadline = request.deadline;
     call.retry = request.retry;

@@ -75,9 +75,10 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
   // Sends a request and returns at once. `call.done` runs on the client's thread, at the latest
   // after `time_limit`. It is dropped if the client is closed before the request has begun.
   void start_call(Call call, std::chrono::microseconds time_limit);
-  // tail(), whose requests are for `user`.
-  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(const std::string& user,
-                                                       TailOptions options);
+  // tail(), whose requests are for `user`, and whose searches are charged to `account`
+  // (Request.account).
+  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(const std::string& user, TailOptions options,
+                                                       const std::string& account = {});
 
  private:
   // A tail, and the next time at which its core must run. Used by the client's thread.
@@ -86,6 +87,10 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
     // As Request.acts_for.
     std::string user;
     Moment wakeup = kMomentMax;
+    // As Request.account.
+    std::string account{};
+    // As Call::cancelled, for all its searches. Set when the user has destroyed the tail.
+    std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);
   };
 
   [[nodiscard]] static Moment moment_now();

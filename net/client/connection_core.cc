@@ -67,6 +67,25 @@ void ConnectionCore::submit(std::uint64_t token, wire::Request request, Payload 
   }
 }
 
+void ConnectionCore::cancel(std::uint64_t token) {
+  const Error error(Errc::kCancelled, "the request was cancelled");
+  if (std::erase_if(waiting_, [token](const Waiting& each) { return each.token == token; }) > 0) {
+    return finish(token, error, false);
+  }
+  const auto found =
+      std::ranges::find_if(sent_, [token](const auto& each) { return each.second.token == token; });
+  if (found == sent_.end()) return;
+  // Both responses are ignored, like one that comes after its deadline.
+  wire::Request request;
+  request.set_id(next_id_++);
+  request.mutable_cancel()->set_id(found->first);
+  effects_.emplace_back(
+      SendMessage{.generation = generation_, .request = std::move(request), .payload = {}});
+  sent_deadlines_.erase({found->second.deadline, found->first});
+  sent_.erase(found);
+  finish(token, error, true);
+}
+
 void ConnectionCore::move_to(std::string address) {
   CHECK(!busy());
   // A connection that pauses has closed its socket.

@@ -108,6 +108,9 @@ class ConnectionCore {
   void submit(std::uint64_t token, wire::Request request, Payload payload, Moment deadline,
               Moment now);
 
+  // Ends an unfinished request with kCancelled. If it was sent, asks the node to stop it.
+  void cancel(std::uint64_t token);
+
   // True while requests have no result.
   [[nodiscard]] bool busy() const { return !waiting_.empty() || !sent_.empty(); }
   // Gives the next attempt to connect the whole connect_timeout.

@@ -53,6 +53,10 @@ Error not_found(std::string_view name) {
   return {Errc::kNotFound, "stream '" + std::string(name) + "' does not exist"};
 }
 
+Error no_such_shard(const std::string& name, std::size_t shards) {
+  return {Errc::kNotFound, "stream '" + name + "' has only " + std::to_string(shards) + " shards"};
+}
+
 Error too_many_streams() {
   return {Errc::kOverloaded, "one client appends to at most 65536 streams"};
 }
@@ -148,30 +152,37 @@ RecordInput Producer::input_of(const BorrowedRecord& record, TimeMs wall) {
     headers_.push_back(level_header(*record.level));
   }
   for (const FieldView& field : record.fields) {
-    headers_.push_back({.key = field.name, .value = bytes_of_text(field.value)});
+    headers_.push_back(
+        {.key = field.name,
+         .value = field.null_value ? std::nullopt : std::optional(bytes_of_text(field.value))});
   }
   return {.timestamp = record.time.value_or(wall),
           .key = record.key,
-          .value = record.value,
+          .value = record.null_value ? std::nullopt : std::optional(record.value),
           .headers = headers_};
 }
 
-ProducerShard& Producer::shard_for(const Stream& stream, const BorrowedRecord& record) const {
+Result<ProducerShard*> Producer::shard_for(const Stream& stream,
+                                           const BorrowedRecord& record) const {
   CHECK(first_id_.has_value());
   const auto count = static_cast<std::uint32_t>(stream.shards.size());
+  if (record.shard) {
+    if (record.shard->value() < count) return stream.shards.at(record.shard->value());
+    return std::unexpected(no_such_shard(stream.name, count));
+  }
   const ShardNumber shard =
       record.key ? shard_of_key(*record.key, count) : shard_of_key(identity_key(*first_id_), count);
-  return *stream.shards.at(shard.value());
+  return stream.shards.at(shard.value());
 }
 
 Result<void> Producer::add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
                            std::size_t bytes, Now now) {
-  ProducerShard& shard = shard_for(stream, record);
-  TRY(shard.append(input_of(record, now.wall), std::move(waiter), bytes, now.moment));
+  TRY_ASSIGN(shard, shard_for(stream, record));
+  TRY(shard->append(input_of(record, now.wall), std::move(waiter), bytes, now.moment));
   buffered_bytes_ += bytes;
   // An idle shard has no timer yet and needs a turn, even if it is pausing and not ready.
-  wants_turn_ = wants_turn_ || !shard.active || shard.ready();
-  activate(shard);
+  wants_turn_ = wants_turn_ || !shard->active || shard->ready();
+  activate(*shard);
   return {};
 }
 
@@ -226,11 +237,11 @@ Result<void> Producer::release(const Stream& stream, Staged& staged, Now now) {
   }
   const std::vector<FieldView> fields = fields_of(staged.records.front());
   const BorrowedRecord record = borrow(staged.records.front(), fields);
-  ProducerShard& shard = shard_for(stream, record);
-  TRY(shard.append(input_of(record, now.wall), std::move(staged.waiter), staged.bytes,
-                   since.moment));
+  TRY_ASSIGN(shard, shard_for(stream, record));
+  TRY(shard->append(input_of(record, now.wall), std::move(staged.waiter), staged.bytes,
+                    since.moment));
   buffered_bytes_ += staged.bytes;
-  activate(shard);
+  activate(*shard);
   return {};
 }
 
@@ -300,8 +311,7 @@ Result<void> Producer::add_expecting(const Stream& stream, const Condition& cond
                                      const std::vector<Record>& records, AppendWaiter waiter,
                                      Now now) {
   if (condition.shard.value() >= stream.shards.size()) {
-    return fail(Errc::kNotFound, "stream '" + stream.name + "' has only " +
-                                     std::to_string(stream.shards.size()) + " shards");
+    return std::unexpected(no_such_shard(stream.name, stream.shards.size()));
   }
   std::vector<std::vector<HeaderView>> headers(records.size());
   std::vector<std::vector<FieldView>> fields(records.size());

@@ -158,7 +158,8 @@ class Producer {
   void fail_staged(Stream& stream, const Error& error);
   void expire_staged(Moment now);
   void drop_shards(Stream& stream, const Error& error);
-  [[nodiscard]] ProducerShard& shard_for(const Stream& stream, const BorrowedRecord& record) const;
+  [[nodiscard]] Result<ProducerShard*> shard_for(const Stream& stream,
+                                                 const BorrowedRecord& record) const;
   // Converts the record for the batch builder. The result points into `record` and headers_.
   [[nodiscard]] RecordInput input_of(const BorrowedRecord& record, TimeMs wall);
   [[nodiscard]] static std::size_t bytes_of(const BorrowedRecord& record);

@@ -59,7 +59,7 @@ std::vector<FieldView> fields_of(const Record& record) {
   std::vector<FieldView> fields;
   fields.reserve(record.fields.size());
   for (const Field& field : record.fields) {
-    fields.push_back({.name = field.name, .value = field.value});
+    fields.push_back({.name = field.name, .value = field.value, .null_value = field.null_value});
   }
   return fields;
 }
@@ -69,7 +69,9 @@ BorrowedRecord borrow(const Record& record, const std::vector<FieldView>& fields
           .key = view_of(record.key),
           .value = record.value,
           .level = record.level,
-          .fields = fields};
+          .fields = fields,
+          .null_value = record.null_value,
+          .shard = record.shard};
 }
 
 Record keep(const BorrowedRecord& record, TimeMs wall) {
@@ -77,12 +79,16 @@ Record keep(const BorrowedRecord& record, TimeMs wall) {
               .key = std::nullopt,
               .value = {record.value.begin(), record.value.end()},
               .level = record.level,
-              .fields = {}};
+              .fields = {},
+              .null_value = record.null_value,
+              .shard = record.shard};
   if (record.key) {
     kept.key.emplace(record.key->begin(), record.key->end());
   }
   for (const FieldView& field : record.fields) {
-    kept.fields.push_back({.name = std::string(field.name), .value = std::string(field.value)});
+    kept.fields.push_back({.name = std::string(field.name),
+                           .value = std::string(field.value),
+                           .null_value = field.null_value});
   }
   return kept;
 }

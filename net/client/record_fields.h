@@ -42,8 +42,8 @@ inline constexpr std::string_view kNanosHeader = "__ns";
   return std::nullopt;
 }
 
-// Sets `fields` to the fields of a record, without the level and the nanoseconds. A missing value
-// becomes empty. A header "level" that is not the record's level becomes the field "level_", as in
+// Sets `fields` to the fields of a record, without the level and the nanoseconds. A
+// header "level" that is not the record's level becomes the field "level_", as in
 // all other input.
 inline void list_fields(const RecordView& record, std::vector<FieldView>& fields) {
   fields.clear();
@@ -58,7 +58,8 @@ inline void list_fields(const RecordView& record, std::vector<FieldView>& fields
     // NOLINTNEXTLINE(bugprone-casting-through-void): bytes are read as the text they hold.
     const auto* text = static_cast<const char*>(static_cast<const void*>(value.data()));
     fields.push_back({.name = header.key == kLevelHeader ? "level_" : header.key,
-                      .value = std::string_view(text, value.size())});
+                      .value = std::string_view(text, value.size()),
+                      .null_value = !header.value});
   }
 }
 

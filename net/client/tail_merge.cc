@@ -171,6 +171,7 @@ LastSearch::Verdict LastSearch::next_window() {
   const TimeUs doubt = enough_->span - too_short_;
   if (enough_->records <= target_ * kExcess + kAFew || doubt <= kFinest) {
     ring_.clear();
+    unreadable_.clear();
     return Verdict::kScan;
   }
   span_ = too_short_ + doubt / 2;
@@ -190,6 +191,10 @@ void LastSearch::on_record(std::size_t shard, Offset offset, TimeUs append_time)
     ring_.pop_front();
   }
   ring_.push_back({.shard = shard, .offset = offset, .append_time = append_time});
+  if (ring_.size() < count_) return;
+  const Place& oldest = ring_.front();
+  unreadable_.erase(unreadable_.lower_bound({oldest.shard, Offset(0)}),
+                    unreadable_.lower_bound({oldest.shard, oldest.offset}));
 }
 
 std::optional<TimeUs> LastSearch::first_time() const {
@@ -213,6 +218,7 @@ std::optional<std::vector<Offset>> LastSearch::on_scanned() {
   for (const Place& place : ring_) {
     starts.at(place.shard) = std::min(starts.at(place.shard), place.offset);
   }
+  for (const auto& [shard, from] : unreadable_) starts.at(shard) = std::min(starts.at(shard), from);
   return starts;
 }
 

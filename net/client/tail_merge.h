@@ -100,6 +100,8 @@ struct TailBounds {
   std::optional<TimeUs> last_append = std::nullopt;
   // Append time of the record at `at`, if it is known.
   std::optional<TimeUs> at_time = std::nullopt;
+  // The most that an event time has been ahead of its append time.
+  TimeUs event_lead = 0;
 };
 
 // Finds the last N records of several shards in their merged order. It searches back in windows of
@@ -132,9 +134,15 @@ class LastSearch {
   [[nodiscard]] Offset end(std::size_t shard) const { return ends_.at(shard).watermark; }
 
   [[nodiscard]] const std::vector<TailBounds>& ends() const { return ends_; }
+  // The memory of the positions that it keeps.
+  [[nodiscard]] std::size_t memory_bytes() const { return ring_.size() * sizeof(Place); }
 
   // Receives a record that passes the filter, in the merged order.
   void on_record(std::size_t shard, Offset offset, TimeUs append_time);
+  // Receives the first offset of unreadable records, after the shard's earlier records. They may be
+  // among the last N, so the tail starts before them, unless a later record of their shard is the
+  // oldest of the N or older.
+  void on_unreadable(std::size_t shard, Offset from) { unreadable_.emplace(shard, from); }
   // After on_scanned(): the append time of the first record found. Empty if there is none.
   [[nodiscard]] std::optional<TimeUs> first_time() const;
   // Called after the scan. Returns the start position of each shard, or nothing if too few records
@@ -175,6 +183,7 @@ class LastSearch {
   TimeUs too_short_ = 0;
   std::optional<Window> enough_;
   std::deque<Place> ring_;
+  std::set<std::pair<std::size_t, Offset>> unreadable_;
 };
 
 }  // namespace lignum::net

@@ -1,6 +1,7 @@
 #include "net/client/tail_reader.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <limits>
@@ -22,6 +23,7 @@
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
@@ -43,6 +45,26 @@ void TailReader::fail(Error error) {
   if (!error_) {
     error_ = std::move(error);
   }
+}
+
+Result<void> TailReader::report_memory() {
+  // With its entries in the merge, in requests and in a cursor.
+  constexpr std::size_t kShardBytes = 1000;
+  if (!options_.tail.on_memory) return {};
+  const std::size_t shards = std::max(shards_.size(), resolved_shards_);
+  // Each read in flight has a copy of the query and of the names to count by.
+  std::size_t read_bytes = options_.tail.query.size();
+  if (const std::optional<CountBy>& by = options_.tail.count) {
+    read_bytes += by->field.size() + by->second_field.size() + by->of.size();
+  }
+  auto allowed = options_.tail.on_memory(
+      shards * kShardBytes + 2 * std::min(shards, options_.narrow_shards_max) * read_bytes +
+      merge_.buffered_bytes() + shown_bytes_ + (last_ ? last_->memory_bytes() : 0));
+  if (allowed) return {};
+  fail(allowed.error());
+  // The reader may be blocked for a long time before it sees the error.
+  for (TailShard& shard : shards_) shard.drop_batches();
+  return allowed;
 }
 
 void TailReader::on_reply(std::uint64_t token, const CallResult& result, Moment now) {
@@ -96,7 +118,7 @@ MergeStep TailReader::next_step() const {
 void TailReader::turn(Moment now) {
   next_wakeup_ = kMomentMax;
   wants_turn_ = false;
-  if (error_) {
+  if (error_ || !report_memory()) {
     return;
   }
   switch (phase_) {
@@ -201,6 +223,8 @@ Result<std::optional<Tail::Item>> TailReader::next() {
     }
     if (TailShard* const counted = merge_.counted()) {
       wants_turn_ = true;
+      // The reader may copy them.
+      shown_bytes_ = 2 * counted->queued_bytes();
       Tail::Item counts(counted->take_counts());
       refresh(*counted);
       return counts;
@@ -236,6 +260,7 @@ std::optional<Tail::Item> TailReader::take_record(Current& current) {
     return Tail::Item(show(current, **record));
   }
   current_.reset();
+  shown_bytes_ = 0;
   wants_turn_ = true;
   return std::nullopt;
 }
@@ -286,9 +311,12 @@ Result<void> TailReader::open(TailShard& shard) {
   if (Offset(static_cast<std::uint64_t>(reader->header().base_offset)) != batch.base) {
     return lignum::fail(Errc::kProtocol, shard.stream() + ": a batch is not the one announced");
   }
+  const bool compressed = reader->header().codec() != Codec::kNone;
+  shown_bytes_ = batch.bytes.size() + (compressed ? 2 * reader->remaining().size() : 0);
   current_.emplace(
       Current{.shard = &shard, .batch = std::move(batch), .reader = std::move(*reader)});
-  return {};
+  // Only now, so that the cursor stays before the batch if its memory is refused.
+  return report_memory();
 }
 
 Result<const RecordView*> TailReader::next_record(Current& current) {
@@ -324,7 +352,8 @@ ReadRecord TailReader::show(const Current& current, const RecordView& record) {
           .value = record.value.value_or(Bytes()),
           .level = record.level(),
           .fields = fields_,
-          .event_nanos = event_nanos_of(record)};
+          .event_nanos = event_nanos_of(record),
+          .null_value = !record.value};
 }
 
 TailPlace TailReader::resume_place(const TailShard& shard) const {

@@ -111,6 +111,8 @@ class TailReader {
   };
 
   [[nodiscard]] Result<void> check_options() const;
+  // Calls TailOptions::on_memory. If that fails, so does the tail.
+  [[nodiscard]] Result<void> report_memory();
   [[nodiscard]] Result<void> parse_start();
   void send_resolve(Moment now);
   // Requests the next names, as many as fit into one request.
@@ -136,6 +138,9 @@ class TailReader {
   [[nodiscard]] bool confirms_end(std::size_t shard) const;
   void on_offsets(std::uint64_t token, const CallResult& result, Moment now);
   void take_offsets(std::size_t shard, const wire::OffsetsReply& reply);
+  // Moves a start by event time back, so that it includes records whose timestamp was `lead` ahead
+  // of their append time. True if it moved.
+  bool allow_event_lead(TimeUs lead);
   void on_all_located(Moment now);
   void follow_up(Moment now);
   // If the merge waits for a shard without batches: requests the closed time of that shard.
@@ -170,11 +175,14 @@ class TailReader {
   [[nodiscard]] ReadRecord show(const Current& current, const RecordView& record);
 
   Options options_;
+  // Set if the tail starts by event time. The start in options_ is then an append time before it.
+  std::optional<TimeUs> event_since_;
   TailShard::Settings settings_;
   Phase phase_ = Phase::kStart;
   bool resolving_ = false;
   // While names are looked up: the streams of the first names_done_ names.
   std::map<std::string, wire::StreamInfo, std::less<>> resolved_;
+  std::size_t resolved_shards_ = 0;
   std::size_t names_done_ = 0;
   std::size_t names_asked_ = 0;
   std::optional<Moment> resolve_at_;
@@ -212,6 +220,8 @@ class TailReader {
   std::optional<LastSearch> last_;
   std::optional<Current> current_;
   std::vector<FieldView> fields_;
+  // The memory of the batch or the counts that next() has returned last.
+  std::size_t shown_bytes_ = 0;
   // Since when the merge waits for a shard from which nothing arrives.
   std::optional<Moment> silent_since_;
   // Records wait until this time is closed.

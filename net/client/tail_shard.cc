@@ -33,6 +33,16 @@ constexpr int kQuietRedirectsMax = 6;
 constexpr Moment kHastyAnswer = 50 * kMillisecond;
 constexpr Moment kHastyPause = 10 * kMillisecond;
 
+// The memory of the nodes of the maps, without the text of the values.
+std::size_t node_bytes_of(const Counts& counts) {
+  constexpr std::size_t kNodeBytes = 64;
+  std::size_t bytes = counts.records.size() * (kNodeBytes + sizeof(RecordGroup));
+  for (const auto& [group, numbers] : counts.numbers) {
+    bytes += sizeof group + sizeof numbers + (1 + numbers.rounded.size()) * kNodeBytes;
+  }
+  return bytes;
+}
+
 }  // namespace
 
 TailShard::TailShard(const Settings& settings, ShardKey key, std::string stream,
@@ -345,8 +355,14 @@ Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload
     return fail(Errc::kProtocol, place_text() + ": the node's counts are cut off");
   }
   TRY_ASSIGN(counts, counts_of(payload.bytes().subspan(at, reply.counts_bytes())));
+  counts_bytes_ = reply.counts_bytes() + node_bytes_of(counts);
   counts_ = std::make_unique<Counts>(std::move(counts));
   return {};
+}
+
+void TailShard::drop_batches() {
+  for (Batch& batch : queue_) batch.bytes = {};
+  counts_.reset();
 }
 
 Counts TailShard::take_counts() {

@@ -122,7 +122,12 @@ class TailShard {
   void set_group(GroupId group) { group_ = group; }
   // Its position in TailShards.
   [[nodiscard]] std::uint32_t index() const { return index_; }
-  [[nodiscard]] std::size_t queued_bytes() const { return queued_bytes_; }
+  // The memory of its batches and counts.
+  [[nodiscard]] std::size_t queued_bytes() const {
+    return queued_bytes_ + queue_.size() * kQueueNodeBytes + (counts_ ? counts_bytes_ : 0);
+  }
+  // Frees the batches and counts of a tail that has failed. The cursor stays before them.
+  void drop_batches();
 
   // Returns the first fetched batch, or null if no batch is fetched.
   [[nodiscard]] const Batch* head() const { return queue_.empty() ? nullptr : &queue_.front(); }
@@ -173,6 +178,8 @@ class TailShard {
   [[nodiscard]] const std::optional<Error>& stalled() const { return stalled_; }
 
  private:
+  static constexpr std::size_t kQueueNodeBytes = sizeof(Batch) + 32;
+
   struct Read {
     std::uint64_t token;
     Offset from;
@@ -224,6 +231,7 @@ class TailShard {
   std::optional<Gap> gap_;
   std::optional<Error> gap_error_;
   std::unique_ptr<Counts> counts_;
+  std::size_t counts_bytes_ = 0;
   std::optional<Read> poll_;
   std::optional<Read> close_;
   std::optional<Moment> poll_at_;

@@ -27,6 +27,10 @@
 
 namespace lignum::net {
 
+// A start by event time allows for clocks that are this far ahead. Only shards with a larger lead
+// cost a second round of requests.
+constexpr TimeUs kUsualEventLead = TimeUs{60} * 1'000'000;
+
 namespace {
 
 // Tokens of the tail's own requests have an empty upper half.
@@ -88,6 +92,7 @@ void TailReader::send_resolve(Moment now) {
   }
   resolving_ = true;
   resolved_.clear();
+  resolved_shards_ = 0;
   names_done_ = 0;
   send_names(now);
 }
@@ -135,7 +140,9 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
   }
   for (const wire::StreamInfo& stream : reply.streams()) {
     resolved_.insert_or_assign(stream.name(), stream);
+    resolved_shards_ += static_cast<std::size_t>(stream.shards_size());
   }
+  if (!report_memory()) return;
   names_done_ += names_asked_ - reply.names_left();
   if (names_done_ < options_.tail.streams.size()) {
     send_names(now);
@@ -160,7 +167,11 @@ void TailReader::on_all_resolved(Moment now) {
                .follow = false,
                .until = tail.until,
                .backoff = options_.backoff};
-  if (tail.start.kind == TailStart::Kind::kTime) settings_.since = tail.start.time;
+  if (tail.start.kind == TailStart::Kind::kTime) {
+    settings_.since = tail.start.time;
+    if (tail.start.by_event_time) event_since_ = tail.start.time;
+    allow_event_lead(kUsualEventLead);
+  }
   if (shards_.size() > options_.narrow_shards_max) {
     groups_.emplace(shards_, merge_,
                     TailGroups::Options{.buffer_bytes_max = tail.buffer_bytes_max,
@@ -346,12 +357,24 @@ void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply
   bounds = {.start = Offset(reply.start_offset()),
             .watermark = Offset(reply.watermark()),
             .at = Offset(reply.has_offset() ? reply.offset() : reply.watermark()),
-            .closed = reply.closed_time_us()};
+            .closed = reply.closed_time_us(),
+            .event_lead = reply.event_lead_us()};
   if (reply.has_watermark_after_us()) bounds.last_append = reply.watermark_after_us();
   if (reply.has_offset_time_us()) bounds.at_time = reply.offset_time_us();
 }
 
+bool TailReader::allow_event_lead(TimeUs lead) {
+  if (!event_since_) return false;
+  const TimeUs since = *event_since_ > lead ? *event_since_ - lead : 0;
+  if (since >= options_.tail.start.time) return false;
+  settings_.since = options_.tail.start.time = since;
+  return true;
+}
+
 void TailReader::on_all_located(Moment now) {
+  TimeUs lead = 0;
+  for (const TailBounds& bounds : bounds_) lead = std::max(lead, bounds.event_lead);
+  if (allow_event_lead(lead)) return locate(now);
   if (options_.tail.start.kind == TailStart::Kind::kLast) {
     search_last(now);
     return;
@@ -552,7 +575,11 @@ void TailReader::scan(Moment now) {
       break;
     }
     if (step.kind == MergeStep::Kind::kGap) {
-      step.shard->clear_gap();  // trimmed meanwhile: no longer among the last
+      // Records that were trimmed meanwhile are no longer among the last.
+      if (const auto gap = step.shard->gap(); gap && gap->reason != Errc::kTrimmed) {
+        last_->on_unreadable(step.shard->index(), gap->from);
+      }
+      step.shard->clear_gap();
       refresh(*step.shard);
     } else if (const auto counted = count_batch(*step.shard); !counted) {
       fail(counted.error());

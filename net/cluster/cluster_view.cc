@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -237,6 +238,24 @@ std::size_t groups_held(const NodeView& node) {
       std::ranges::count_if(node.stat->groups, [&](const NodeGroupStat& group) {
         return group.group != kMetaGroup || std::ranges::count(group.voters, node.member.node) > 0;
       }));
+}
+
+std::size_t groups_left(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups,
+                        NodeId node) {
+  std::set<GroupId> left;
+  // Without a leader of group 0, the answers may be out of date.
+  if (groups.empty() || !groups.front().leader) left.insert(kMetaGroup);
+  for (const GroupView& group : groups) {
+    if (std::ranges::count(group.voter_nodes, node) > 0) left.insert(group.group);
+  }
+  for (const NodeView& view : nodes) {
+    if (!view.stat || view.member.node != node) continue;
+    // Its own replicas have to be deleted, too. It keeps that of group 0 as long as it is a member.
+    for (const NodeGroupStat& group : view.stat->groups) {
+      if (group.group != kMetaGroup) left.insert(group.group);
+    }
+  }
+  return left.size();
 }
 
 const NodeCertificateStat* certificate_of(const NodeView& node) {

@@ -47,6 +47,11 @@ struct GroupView {
 // which counts only if the node votes there. A drained node has none.
 [[nodiscard]] std::size_t groups_held(const NodeView& node);
 
+// Number of groups that still need the node, as far as the nodes that answer say. A drain has ended
+// when it is 0.
+[[nodiscard]] std::size_t groups_left(const std::vector<NodeView>& nodes,
+                                      const std::vector<GroupView>& groups, NodeId node);
+
 // Number of groups that the node leads.
 [[nodiscard]] std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& groups);
 

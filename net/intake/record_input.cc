@@ -131,6 +131,10 @@ Result<ParsedRecord> parse_record(std::string_view item, const InputOptions& opt
   if (options.format == InputFormat::kRecords) {
     TRY_ASSIGN(object, records::parse_object(item, {.strict = true}));
     TRY(take_json_record(object, record));
+    if (options.keep_shards) {
+      TRY_ASSIGN(shard, shard_of_json_record(object));
+      record.shard = shard;
+    }
     return ParsedRecord{.record = std::move(record), .oddity = std::nullopt};
   }
   take_facts(item, options, record);

@@ -25,6 +25,8 @@ struct InputOptions {
   // Do not look for a level and a time in lines.
   bool raw = false;
   bool syslog = false;
+  // kRecords only: each record goes to the shard that it names.
+  bool keep_shards = false;
   // The input was written before: a line without a time has that of the line before it, unless it
   // is new (LineAge). Otherwise it has the time at which it is appended.
   bool from_file = false;

@@ -12,12 +12,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include "net/client/client.h"
+#include "net/client/record_fields.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -96,15 +98,22 @@ std::string_view string_in(const json::value& value) {
   return text == nullptr ? std::string_view() : std::string_view(text->data(), text->size());
 }
 
-// What json_text() makes.
+// Empty unless `value` is a whole number from 0 to `most`.
+std::optional<std::uint32_t> number_up_to(std::uint32_t most, const json::value& value) {
+  const std::int64_t* const number = value.if_int64();
+  if (number == nullptr || *number < 0 || *number > most) return std::nullopt;
+  return static_cast<std::uint32_t>(*number);
+}
+
+// What json_text() makes. Null has no bytes.
 Result<std::string> bytes_of(std::string_view member, const json::value& value) {
-  if (value.is_string()) return std::string(string_in(value));
+  if (value.is_string() || value.is_null()) return std::string(string_in(value));
   const json::object* wrapped = value.if_object();
   const json::value* inner = wrapped == nullptr ? nullptr : wrapped->if_contains("base64");
   if (inner != nullptr && inner->is_string() && wrapped->size() == 1) {
     if (auto bytes = from_base64(string_in(*inner))) return *std::move(bytes);
   }
-  return wrong(member, value, R"(text or {"base64":"..."})");
+  return wrong(member, value, R"(text, null or {"base64":"..."})");
 }
 
 Result<void> take_fields(const json::value& value, Record& record) {
@@ -113,12 +122,21 @@ Result<void> take_fields(const json::value& value, Record& record) {
   for (const auto& [key, held] : *fields) {
     const std::string name(key.data(), key.size());
     // A name that occurs more than once has a list.
-    const json::array one = held.is_array() ? held.get_array() : json::array{held};
+    const json::array one = held.is_array() ? held.get_array() : json::array(1, held);
     for (const json::value& each : one) {
       TRY_ASSIGN(text, bytes_of(name, each));
-      record.fields.push_back({.name = name, .value = std::move(text)});
+      record.fields.push_back(
+          {.name = name, .value = std::move(text), .null_value = each.is_null()});
     }
   }
+  return {};
+}
+
+Result<void> take_nanos(const json::value& value, Record& record) {
+  const auto nanos = number_up_to(999'999, value);
+  if (!nanos) return wrong("event_nanos", value, "a number from 0 to 999999");
+  record.fields.insert(record.fields.begin(),
+                       {.name = std::string(net::kNanosHeader), .value = std::to_string(*nanos)});
   return {};
 }
 
@@ -126,6 +144,9 @@ Result<void> take_member(std::string_view name, const json::value& value, Record
   if (name == "msg" || (name == "key" && !value.is_null())) {
     TRY_ASSIGN(bytes, bytes_of(name, value));
     (name == "msg" ? record.value : record.key.emplace()) = to_bytes(bytes);
+    record.null_value = record.null_value || value.is_null();
+  } else if (name == "event_nanos") {
+    return take_nanos(value, record);
   } else if (name == "event_time") {
     const auto time = parse_calendar_time(string_in(value));
     if (!time && !value.is_int64()) return wrong(name, value, "a time as in RFC 3339");
@@ -152,12 +173,13 @@ json::object json_record(const ReadRecord& record) {
   if (has_rfc3339(record.event_time)) {
     out["event_time"] = rfc3339(record.event_time * 1000, Zone::kUtc);
   }
+  if (record.event_nanos) out["event_nanos"] = *record.event_nanos;
   out["level"] = nullptr;
   if (record.level) {
     const auto name = level_name(*record.level);
     out["level"] = json::string(name.data(), name.size());
   }
-  out["msg"] = json_text(text_of(record.value));
+  out["msg"] = record.null_value ? json::value() : json_text(text_of(record.value));
   out["key"] = nullptr;
   if (record.key) out["key"] = json_text(text_of(*record.key));
   json::object fields;
@@ -165,10 +187,10 @@ json::object json_record(const ReadRecord& record) {
     // A member's name can be nothing but text.
     const std::string shown = is_utf8(field.name) ? std::string(field.name) : visible(field.name);
     const json::string_view name(shown.data(), shown.size());
-    json::value value = json_text(field.value);
+    json::value value = field.null_value ? json::value() : json_text(field.value);
     if (json::value* present = fields.if_contains(name)) {
       // A name may occur more than once; then it has a list.
-      if (!present->is_array()) *present = json::array{*present};
+      if (!present->is_array()) *present = json::array(1, *present);
       present->as_array().push_back(std::move(value));
     } else {
       fields.emplace(name, std::move(value));
@@ -179,8 +201,9 @@ json::object json_record(const ReadRecord& record) {
 }
 
 Result<void> take_json_record(const json::object& object, Record& record) {
-  constexpr std::array<std::string_view, 9> kMembers = {
-      "stream", "shard", "offset", "time", "event_time", "level", "msg", "key", "fields"};
+  constexpr std::array<std::string_view, 10> kMembers = {
+      "stream",      "shard", "offset", "time", "event_time",
+      "event_nanos", "level", "msg",    "key",  "fields"};
   constexpr std::string_view kHint =
       "--records accepts the output of 'read -o json', --json other objects";
   for (const auto& [key, value] : object) {
@@ -193,6 +216,16 @@ Result<void> take_json_record(const json::object& object, Record& record) {
   }
   if (object.contains("msg")) return {};
   return fail(Errc::kInvalidArgument, fmt::format("it has no member 'msg'; {}", kHint));
+}
+
+Result<ShardNumber> shard_of_json_record(const json::object& object) {
+  const json::value* const shard = object.if_contains("shard");
+  if (shard == nullptr) {
+    return fail(Errc::kInvalidArgument, "it has no member 'shard', which --keep-shards needs");
+  }
+  const auto number = number_up_to(std::numeric_limits<std::uint32_t>::max(), *shard);
+  if (!number) return wrong("shard", *shard, "the number of a shard");
+  return ShardNumber(*number);
 }
 
 }  // namespace lignum::intake

@@ -7,6 +7,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 
 namespace lignum::intake {
 
@@ -16,5 +17,8 @@ namespace lignum::intake {
 // key or level, `record` keeps its own; fields are added after existing ones. Stream, shard, offset
 // and append time are ignored. kInvalidArgument names the wrong member.
 [[nodiscard]] Result<void> take_json_record(const boost::json::object& object, Record& record);
+
+// Returns the member `shard`. kInvalidArgument if it is missing or not a shard number.
+[[nodiscard]] Result<ShardNumber> shard_of_json_record(const boost::json::object& object);
 
 }  // namespace lignum::intake

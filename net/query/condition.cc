@@ -9,7 +9,6 @@
 #include <charconv>
 #include <compare>
 #include <cstddef>
-#include <cstdint>
 #include <memory>
 #include <span>
 #include <string>
@@ -20,6 +19,7 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/phrase.h"
 #include "net/query/unicode.h"
 #include "net/query/words.h"
@@ -77,9 +77,6 @@ bool NumberRange::contains(const Number& number) const {
 
 namespace {
 
-// For the program and the states of one pattern. RE2 stays linear when it runs out of it.
-constexpr std::int64_t kPatternBytesMax = std::int64_t{1} << 19;
-
 re2::StringPiece piece_of(std::string_view text) { return {text.data(), text.size()}; }
 
 bool has_one_of(std::string_view pattern, std::span<const std::string_view> signs) {
@@ -112,7 +109,7 @@ Case case_of_pattern(std::string_view pattern) {
 // In RE2 nothing matches an invalid byte, not even '.'.
 bool has_match(const re2::RE2& pattern, std::string_view text) {
   std::string buffer;
-  return re2::RE2::PartialMatch(piece_of(with_valid_utf8(text, buffer)), pattern);
+  return regex_matches(pattern, with_valid_utf8(text, buffer), RegexScope::kAnywhere);
 }
 
 bool matches_glob(std::span<const std::string> parts, std::string_view value) {
@@ -186,6 +183,7 @@ bool Condition::is_pattern() const {
 }
 
 bool Condition::holds(std::string_view value) const {
+  if (!may_continue(value.size())) return false;
   if (const auto* phrase = std::get_if<Phrase>(&what_)) return phrase->is_in(value);
   if (const auto* pattern = std::get_if<Pattern>(&what_)) return has_match(**pattern, value);
   if (const auto* text = std::get_if<std::string>(&what_)) return value == *text;
@@ -199,7 +197,9 @@ bool Condition::holds(std::string_view value) const {
 }
 
 bool Condition::may_hold_in(std::string_view text) const {
-  return !around_ || has_match(*around_, text);
+  if (!around_) return true;
+  std::string buffer;
+  return may_continue(0) && regex_may_match(*around_, with_valid_utf8(text, buffer));
 }
 
 std::vector<Span> Condition::find_all(std::string_view text) const {

@@ -24,6 +24,9 @@ class RE2;
 
 namespace lignum::query {
 
+// For the program and the states of one pattern. RE2 stays linear when it runs out of it.
+inline constexpr std::size_t kPatternBytesMax = std::size_t{1} << 19;
+
 // ASCII letters, digits and '_'.
 [[nodiscard]] bool in_a_word(char c);
 
@@ -78,8 +81,8 @@ class Condition {
   [[nodiscard]] bool may_hold_in(std::string_view text) const;
   // Words of every value for which it holds. May be empty.
   [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
-  // A part of every such value, in lower case, unless may_hide_pieces() is true for the value.
-  // Empty if none is known.
+  // A part of every such value, in lower case, unless the value has a backslash or
+  // may_hide_pieces() is true for it. Empty if none is known.
   [[nodiscard]] const std::string& piece() const { return piece_; }
   // True if every value is right.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
@@ -87,6 +90,10 @@ class Condition {
   [[nodiscard]] const NumberRange* range() const { return std::get_if<NumberRange>(&what_); }
   // True for phrases, patterns and values with a '*', which cost more than a comparison.
   [[nodiscard]] bool is_pattern() const;
+  // True for phrases and pairs, which are also found in text with JSON escapes.
+  [[nodiscard]] bool sees_through_escapes() const {
+    return std::holds_alternative<Phrase>(what_) || std::holds_alternative<WrittenPair>(what_);
+  }
   // Returns the parts of `text` to highlight, in ascending order. None for whole values.
   [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
 

@@ -1,9 +1,14 @@
 #include "net/query/json_text.h"
 
 #include <algorithm>
+#include <charconv>
 #include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
+
+#include "net/query/unicode.h"
 
 namespace lignum::query {
 
@@ -41,7 +46,73 @@ void append_escaped(std::string_view token, std::string& out) {
   }
 }
 
+// Takes \uXXXX from the front of `text`.
+std::optional<std::uint16_t> take_code_unit(std::string_view& text) {
+  constexpr std::size_t kBytes = 6;
+  if (text.size() < kBytes || !text.starts_with("\\u")) return std::nullopt;
+  std::uint16_t unit = 0;
+  const char* const end = text.data() + kBytes;
+  if (std::from_chars(text.data() + 2, end, unit, 16).ptr != end) return std::nullopt;
+  text.remove_prefix(kBytes);
+  return unit;
+}
+
+// Takes an escape of JSON from the front of `text`, and returns its code point.
+std::optional<std::int32_t> take_escape(std::string_view& text) {
+  constexpr std::string_view kLetters = "\"\\/bfnrt";
+  constexpr std::string_view kMeanings = "\"\\/\b\f\n\r\t";
+  if (text.size() > 1 && kLetters.contains(text[1])) {
+    const char meaning = kMeanings[kLetters.find(text[1])];
+    text.remove_prefix(2);
+    return meaning;
+  }
+  std::string_view rest = text;
+  const auto unit = take_code_unit(rest);
+  if (!unit) return std::nullopt;
+  std::int32_t code = *unit;
+  if (code >= 0xD800 && code <= 0xDFFF) {
+    const std::int32_t low = take_code_unit(rest).value_or(0);
+    if (code > 0xDBFF || low < 0xDC00 || low > 0xDFFF) return std::nullopt;
+    code = 0x10000 + (code - 0xD800) * 0x400 + (low - 0xDC00);
+  }
+  text = rest;
+  return code;
+}
+
+// Sets `out` to `text`, with the escapes at and after `from` decoded.
+void decode_escapes(std::string_view text, std::size_t from, std::string& out) {
+  out.clear();
+  out.reserve(text.size());
+  for (std::size_t at = text.find('\\', from); at != std::string_view::npos; at = text.find('\\')) {
+    out += text.substr(0, at);
+    text.remove_prefix(at);
+    if (const auto code = take_escape(text)) {
+      append_character(*code, out);
+    } else {
+      out += '\\';
+      text.remove_prefix(1);
+    }
+  }
+  out += text;
+}
+
 }  // namespace
+
+std::string_view unescaped(std::string_view text, std::string& buffer) {
+  if (!text.contains('\\')) return text;
+  decode_escapes(text, 0, buffer);
+  return buffer;
+}
+
+std::optional<std::string> with_strings_unescaped(std::string_view text) {
+  if (!text.contains('\\')) return std::nullopt;
+  // Quotes are not paired, because a stray one in prose would then hide the strings after it.
+  const std::size_t quote = text.find('"');
+  if (text.find('\\', quote) == std::string_view::npos) return std::nullopt;
+  std::string decoded;
+  decode_escapes(text, quote, decoded);
+  return decoded;
+}
 
 bool may_have_long_number(std::string_view json) {
   std::size_t run = 0;

@@ -1,9 +1,10 @@
 #pragma once
 
-// Prepares JSON text that the parser would round or reject, so that queries still see its members.
-// Pure functions.
+// Prepares JSON text for queries: decodes its escapes, and quotes what the parser would round or
+// reject. Pure functions.
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -11,6 +12,15 @@ namespace lignum::query {
 
 // Queries see members within this many nested objects and arrays.
 inline constexpr std::size_t kJsonDepthMax = 32;
+
+// Decodes the escapes of JSON (RFC 8259, section 7); any other backslash stays. Returns `text`
+// itself or a view of `buffer`.
+[[nodiscard]] std::string_view unescaped(std::string_view text, std::string& buffer);
+
+// Returns `text` with the escapes after its first '"' decoded, or nothing if no backslash follows
+// a quote. The result contains the value of every JSON string and quoted logfmt value in `text`.
+// The search index stores its words, so a change requires a new storage::finder_version().
+[[nodiscard]] std::optional<std::string> with_strings_unescaped(std::string_view text);
 
 // False if no number in `json` has more digits than a double holds. May be true without a reason.
 [[nodiscard]] bool may_have_long_number(std::string_view json);

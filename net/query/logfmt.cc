@@ -1,15 +1,13 @@
 #include "net/query/logfmt.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 
-#include "net/query/unicode.h"
+#include "net/query/json_text.h"
 #include "net/records/text_line.h"
 
 namespace lignum::query {
@@ -40,55 +38,6 @@ std::size_t closing_quote(std::string_view text) {
   std::size_t at = 1;
   while (at < text.size() && text[at] != '"') at += text[at] == '\\' ? 2 : 1;
   return std::min(at, text.size());
-}
-
-// Takes \uXXXX from the front of `text`.
-std::optional<std::uint16_t> take_code_unit(std::string_view& text) {
-  constexpr std::size_t kBytes = 6;
-  if (text.size() < kBytes || !text.starts_with("\\u")) return std::nullopt;
-  std::uint16_t unit = 0;
-  const char* const end = text.data() + kBytes;
-  if (std::from_chars(text.data() + 2, end, unit, 16).ptr != end) return std::nullopt;
-  text.remove_prefix(kBytes);
-  return unit;
-}
-
-// Takes an escape of JSON from the front of `text`, and returns its code point.
-std::optional<std::int32_t> take_escape(std::string_view& text) {
-  constexpr std::string_view kLetters = "\"\\/bfnrt";
-  constexpr std::string_view kMeanings = "\"\\/\b\f\n\r\t";
-  if (text.size() > 1 && kLetters.contains(text[1])) {
-    const char meaning = kMeanings[kLetters.find(text[1])];
-    text.remove_prefix(2);
-    return meaning;
-  }
-  std::string_view rest = text;
-  const auto unit = take_code_unit(rest);
-  if (!unit) return std::nullopt;
-  std::int32_t code = *unit;
-  if (code >= 0xD800 && code <= 0xDFFF) {
-    const std::int32_t low = take_code_unit(rest).value_or(0);
-    if (code > 0xDBFF || low < 0xDC00 || low > 0xDFFF) return std::nullopt;
-    code = 0x10000 + (code - 0xD800) * 0x400 + (low - 0xDC00);
-  }
-  text = rest;
-  return code;
-}
-
-// Returns `text` itself or a view of `buffer`.
-std::string_view unescaped(std::string_view text, std::string& buffer) {
-  if (!text.contains('\\')) return text;
-  buffer.clear();
-  while (true) {
-    buffer += take_while(text, [](char c) { return c != '\\'; });
-    if (text.empty()) return buffer;
-    if (const auto code = take_escape(text)) {
-      append_character(*code, buffer);
-    } else {
-      buffer += '\\';
-      text.remove_prefix(1);
-    }
-  }
 }
 
 // Takes one token from the front of `text`. Returns nothing if it is not a pair.

@@ -24,6 +24,7 @@
 #include "net/query/json_text.h"
 #include "net/query/labels.h"
 #include "net/query/logfmt.h"
+#include "net/query/match_guard.h"
 #include "net/records/text_line.h"
 #include "raft/base/payload.h"
 #include "storage/format/level.h"
@@ -42,6 +43,10 @@ std::string_view characters(Bytes bytes) {
 bool holds_text(const Condition& condition, std::string_view text) {
   if (condition.holds(text)) return true;
   return text.contains('\x1b') && condition.holds(records::without_colors(text));
+}
+
+bool has_escape_or_color(std::string_view text) {
+  return text.contains('\\') || text.contains('\x1b');
 }
 
 // The rest of `path` after the member `name`: "id" for user.id and user. Empty if that is all.
@@ -120,6 +125,7 @@ class Evaluation {
   explicit Evaluation(const ReadRecord& record) : record_(record) {}
 
   bool holds(const Node& node) {
+    if (!may_continue(record_.value.size() + record_.fields.size())) return false;
     const auto child_holds = [this](const Node& child) { return holds(child); };
     switch (node.kind) {
       case Node::Kind::kAll:
@@ -133,7 +139,8 @@ class Evaluation {
       case Node::Kind::kTime:
         return node.condition.holds(std::to_string(record_.event_time));
       case Node::Kind::kText:
-        return any_text([&](std::string_view text) { return holds_text(node.condition, text); });
+        return any_text([&](std::string_view text) { return holds_text(node.condition, text); }) ||
+               holds_in_escaped_value(node.condition);
       case Node::Kind::kField: {
         bool is_there = false;
         // Every record has a message, which may say msg="disk full" itself.
@@ -169,9 +176,15 @@ class Evaluation {
 
   // The counterpart of any_value(), for all names.
   void each_value(const ValueVisitor& visit) {
-    const std::string_view message = characters(record_.value);
-    visit("msg", message);
+    visit("msg", characters(record_.value));
     if (record_.key) visit("key", characters(*record_.key));
+    each_field_value(visit);
+  }
+
+ private:
+  // Visits the fields, and the members and pairs of the fields and of the message.
+  void each_field_value(const ValueVisitor& visit) {
+    const std::string_view message = characters(record_.value);
     std::string path;
     for (const FieldView& field : record_.fields) {
       visit(field.name, field.value);
@@ -190,11 +203,27 @@ class Evaluation {
     visit_members(parsed(message).get_object(), path, visit);
   }
 
- private:
+  // A condition decodes one level of escapes. That is not enough for a member whose value has
+  // escapes or colours itself, such as a JSON line within a JSON string.
+  bool holds_in_escaped_value(const Condition& condition) {
+    const auto has_second_level = [](std::string_view text) {
+      const std::optional<std::string> decoded = with_strings_unescaped(text);
+      return decoded && has_escape_or_color(*decoded);
+    };
+    if (!condition.sees_through_escapes() || !any_text(has_second_level)) return false;
+    bool found = false;
+    each_field_value([&](std::string_view name, std::string_view value) {
+      found = found || (name != net::kPositionField && has_escape_or_color(value) &&
+                        holds_text(condition, value));
+    });
+    return found;
+  }
+
   // Like any_logfmt_pair(). A field hides the pairs of its name: "cannot reach host=db1" says
   // nothing about the host that wrote it.
   bool any_pair(const std::function<bool(const LogfmtPair&)>& accept) {
     return any_logfmt_pair(characters(record_.value), [&](const LogfmtPair& pair) {
+      if (!may_continue(record_.fields.size())) return true;
       return std::ranges::find(record_.fields, pair.name, &FieldView::name) ==
                  record_.fields.end() &&
              accept(pair);
@@ -223,6 +252,7 @@ class Evaluation {
     const char opening = text.empty() ? '\0' : text.front();
     // An object itself is compared as the text that it is.
     if (opening != '[' && (opening != '{' || path.empty())) return false;
+    if (!may_continue(text.size() + record_.fields.size())) return false;
     const json::value& value = parsed(text);
     return !value.is_null() && holds_below(value, path, judge);
   }

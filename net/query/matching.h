@@ -19,7 +19,8 @@ namespace lignum::query {
 // of that name. The elements of a JSON array count each for itself. `msg` and `message` are the
 // value of the record, and `key` is its key. If there are several, one has to match.
 //
-// A text is looked for in the value of the record, and in the value of each field.
+// A text is looked for in the value of the record, and in the value of each field. A phrase
+// is found in every string that a name other than `key` stands for, however it is escaped.
 [[nodiscard]] bool matches(const Node& node, const ReadRecord& record);
 
 // Returns the first value that the name stands for.

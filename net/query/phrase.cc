@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/json_text.h"
 #include "net/query/unicode.h"
 #include "net/query/words.h"
 
@@ -40,6 +41,15 @@ bool begins_word(std::string_view text, std::size_t at) {
 }
 bool ends_word(std::string_view text, std::size_t at) {
   return is_boundary(text, at) || separates_date_and_time(text, at);
+}
+
+// Applies `find` to the normalized text, first as it is stored and then with its escapes decoded.
+template <class Find>
+bool occurs_in(std::string_view text, Case letters, const Find& find) {
+  std::string buffer;
+  if (find(normalized(text, letters, buffer))) return true;
+  const std::optional<std::string> decoded = with_strings_unescaped(text);
+  return decoded && find(normalized(*decoded, letters, buffer));
 }
 
 // Repeats `find` on the normalized text, and maps its matches back.
@@ -107,8 +117,8 @@ Phrase::Phrase(std::string_view text, Kind kind)
 }
 
 bool Phrase::is_in(std::string_view text) const {
-  std::string buffer;
-  return empty() || find(normalized(text, letters_, buffer), 0).has_value();
+  return empty() ||
+         occurs_in(text, letters_, [this](std::string_view form) { return find(form, 0); });
 }
 
 std::vector<Span> Phrase::find_all(std::string_view text) const {
@@ -174,8 +184,7 @@ WrittenPair::WrittenPair(std::string_view name, std::string_view value, Extent e
       needles_(needles_of(std::array{value_ + ' ' + name_})) {}
 
 bool WrittenPair::is_in(std::string_view text) const {
-  std::string buffer;
-  return find(normalized(text, letters_, buffer), 0).has_value();
+  return occurs_in(text, letters_, [this](std::string_view form) { return find(form, 0); });
 }
 
 std::vector<Span> WrittenPair::find_all(std::string_view text) const {

@@ -1,6 +1,8 @@
 #pragma once
 
 // Literal text that a query looks for, compared by the Unicode rules of unicode.h.
+//
+// is_in() also looks at with_strings_unescaped() of the text; find_all() does not.
 
 #include <cstddef>
 #include <cstdint>

@@ -9,6 +9,7 @@
 
 #include "net/query/condition.h"
 #include "net/query/labels.h"
+#include "net/query/match_guard.h"
 #include "net/query/unicode.h"
 #include "raft/base/payload.h"
 
@@ -38,6 +39,7 @@ Prefilter::Prefilter(const Node& root, Bytes records) : root_(root), records_(as
 bool Prefilter::may_match(Bytes some) { return may_match(root_, as_text(some)); }
 
 bool Prefilter::has_piece(const std::string& piece, std::string_view some) {
+  if (!may_continue(some.size())) return false;
   if (small_.size() != records_.size()) {
     small_.resize(records_.size());
     std::ranges::transform(records_, small_.begin(), [](char c) {

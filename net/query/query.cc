@@ -1,6 +1,7 @@
 #include "net/query/query.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -155,6 +156,24 @@ Query::Query(Node root, std::string_view text)
 Result<Query> Query::parse(std::string_view text) {
   TRY_ASSIGN(root, query::parse(text));
   return Query(std::move(root), text);
+}
+
+std::size_t regex_parser_bytes(std::string_view pattern) {
+  constexpr std::size_t kBytesPerCharacter = 256;
+  // \pL is a list of 600 ranges.
+  constexpr std::size_t kClassBytes = std::size_t{8} << 10;
+  std::size_t bytes = pattern.size() * kBytesPerCharacter;
+  for (std::size_t at = 1; at < pattern.size(); ++at) {
+    if (pattern[at - 1] == '\\' && (pattern[at] == 'p' || pattern[at] == 'P')) bytes += kClassBytes;
+  }
+  return bytes;
+}
+
+std::size_t Query::memory_bound(std::string_view text) {
+  text = text.substr(0, kBytesMax);
+  // Each operator for a regular expression has a tilde.
+  const auto patterns = static_cast<std::size_t>(std::ranges::count(text, '~'));
+  return regex_parser_bytes(text) + std::min(patterns, kPatternsMax + 1) * kPatternBytesMax;
 }
 
 bool Query::matches(const ReadRecord& record) const {

@@ -72,6 +72,9 @@ class Query {
   // kInvalidArgument if any part is not understood. The message names the place and shows how to
   // write it.
   [[nodiscard]] static Result<Query> parse(std::string_view text);
+  // An upper bound for the memory of parse() and of its result, including the states that its
+  // regular expressions cache while they run.
+  [[nodiscard]] static std::size_t memory_bound(std::string_view text);
 
   [[nodiscard]] bool matches(const ReadRecord& record) const;
   // The tree. It lives as long as a copy of the query does.
@@ -104,6 +107,10 @@ class Query {
   std::uint32_t levels_ = 0;
   bool only_levels_ = false;
 };
+
+// An upper bound for the memory that RE2 needs to parse a pattern, which its option max_mem does
+// not limit.
+[[nodiscard]] std::size_t regex_parser_bytes(std::string_view pattern);
 
 // Returns `text` in quotes, to be a part of a query.
 [[nodiscard]] std::string quoted(std::string_view text);

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "net/query/json_text.h"
 #include "net/query/unicode.h"
 #include "net/records/text_line.h"
 
@@ -90,7 +91,7 @@ void split_into_words(std::string_view text, std::vector<Word>& words) {
   hasher.end_word();
 }
 
-void split_all_forms(std::string_view text, std::vector<Word>& words) {
+void split_unicode_forms(std::string_view text, std::vector<Word>& words) {
   split_into_words(text, words);
   if (is_ascii(text)) return;
   std::string buffer;
@@ -98,6 +99,11 @@ void split_all_forms(std::string_view text, std::vector<Word>& words) {
     const std::string_view form = normalized(text, letters, buffer);
     if (form != text) split_into_words(form, words);
   }
+}
+
+void split_all_forms(std::string_view text, std::vector<Word>& words) {
+  split_unicode_forms(text, words);
+  if (const auto decoded = with_strings_unescaped(text)) split_unicode_forms(*decoded, words);
 }
 
 }  // namespace

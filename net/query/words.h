@@ -19,7 +19,7 @@ namespace lignum::query {
 using Word = std::uint64_t;
 
 // Adds the words of every form in which a condition compares the text: as it is, normalized and
-// case-folded, each with and without colours. Some are added more than once.
+// case-folded, each with and without colours and JSON escapes. Some are added more than once.
 void add_words(std::string_view text, std::vector<Word>& words);
 
 // Returns words that add_words() finds in every text with a match of `parts` in one of these forms.

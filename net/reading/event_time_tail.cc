@@ -99,6 +99,7 @@ Result<std::unique_ptr<Tail>> EventTimeTail::open(Client& client, TailOptions op
                     .end = first_time_where(kEventTimeMin + 1, kEventTimeMax, [&](TimeMs time) {
                       return excludes_times(wanted, time, Limits::max());
                     })};
+  order.bytes_max = std::min(order.bytes_max, order.memory->limit() / 4);
   std::unique_ptr<EventTimeTail> tail(
       new EventTimeTail(client, std::move(options), std::move(order)));
   // An empty range is counted too, so that a missing stream or right is reported as by any tail.
@@ -155,7 +156,7 @@ Result<void> EventTimeTail::open_source() {
   TRY_ASSIGN(opened, client_.tail(std::move(options)));
   source_ = std::move(opened);
   bytes_ = 0;
-  return {};
+  return charge_.set(entries_.capacity() * sizeof(Entry));
 }
 
 void EventTimeTail::add_counts(const Counts& counts) {
@@ -196,7 +197,7 @@ Result<void> EventTimeTail::keep(const ReadRecord& record) {
   entries_.push_back({.key = key, .record = OwnedRecord(record)});
   bytes_ += entries_.back().record.bytes();
   std::ranges::push_heap(entries_, in_order, &Entry::key);
-  if (bytes_ <= order_.bytes_max) return {};
+  if (bytes_ <= order_.bytes_max) return charge_.set(bytes_ + entries_.capacity() * sizeof(Entry));
   if (current_.end - current_.begin == 1) {
     return fail(Errc::kTooLarge,
                 fmt::format("the records of one millisecond need more than {} to be ordered by "

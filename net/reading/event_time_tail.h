@@ -15,6 +15,7 @@
 
 #include "net/client/client.h"
 #include "net/reading/owned_record.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -40,7 +41,10 @@ class EventTimeTail final : public Tail {
     // Called in next(), possibly more than once for a record. Empty: ReadRecord::event_nanos.
     std::function<std::optional<std::uint32_t>(const ReadRecord&)> nanos = {};
     // Limit for the records of one pass. A pass that exceeds it is repeated with a shorter slice.
+    // At most a quarter of the limit of `memory` is used.
     std::size_t bytes_max = std::size_t{64} << 20;
+    // Is charged for the records of a pass, and outlives the tail.
+    net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   };
 
   // `options` select the records; the conditions on `_time` in their query bound the range. `now`
@@ -49,7 +53,8 @@ class EventTimeTail final : public Tail {
   [[nodiscard]] static Result<std::unique_ptr<Tail>> open(Client& client, TailOptions options,
                                                           Order order, TimeUs now);
 
-  // kTooLarge if the wanted records of one millisecond need more than Order::bytes_max.
+  // kTooLarge if the wanted records of one millisecond need more than Order::bytes_max. Also
+  // fails as MemoryMeter::add().
   Result<Item> next(std::chrono::milliseconds wait) override;
   // This tail cannot be resumed.
   [[nodiscard]] std::string cursor() const override { return {}; }
@@ -104,6 +109,7 @@ class EventTimeTail final : public Tail {
   // During a pass a heap whose top comes last; afterwards sorted, with the next record at the back.
   std::vector<Entry> entries_;
   std::size_t bytes_ = 0;
+  net::MemoryCharge charge_{*order_.memory};
   std::set<std::tuple<StreamId, ShardNumber, Offset>> gaps_;
   std::optional<OwnedRecord> shown_;
   std::vector<FieldView> fields_;

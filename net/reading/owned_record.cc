@@ -13,14 +13,18 @@ OwnedRecord::OwnedRecord(const ReadRecord& record)
   bytes_ = sizeof(OwnedRecord) + key_.size() + value_.size();
   fields_.reserve(record.fields.size());
   for (const FieldView& field : record.fields) {
-    fields_.push_back({.name = std::string(field.name), .value = std::string(field.value)});
+    fields_.push_back({.name = std::string(field.name),
+                       .value = std::string(field.value),
+                       .null_value = field.null_value});
     bytes_ += sizeof(Field) + field.name.size() + field.value.size();
   }
 }
 
 ReadRecord OwnedRecord::view(std::vector<FieldView>& fields) const {
   fields.clear();
-  for (const Field& field : fields_) fields.push_back({.name = field.name, .value = field.value});
+  for (const Field& field : fields_) {
+    fields.push_back({.name = field.name, .value = field.value, .null_value = field.null_value});
+  }
   ReadRecord record = record_;
   record.stream = stream_;
   if (record.key) record.key = key_;

@@ -34,6 +34,8 @@ namespace lignum {
 namespace {
 
 constexpr TimeUs kSecondUs = 1'000'000;
+// The shortest time after which a local date can recur.
+constexpr TimeUs kYearUs = kSecondUs * 86'400 * 364;
 constexpr std::size_t kBarMax = 40;
 constexpr std::size_t kNameMax = 60;
 // What the node of a std::map takes beside its element, with the allocator's header.
@@ -272,6 +274,22 @@ std::optional<std::string> RecordTally::missing_field() const {
   return std::nullopt;
 }
 
+std::size_t RecordTally::output_bytes() const {
+  // Vectors and strings need twice their size while they grow.
+  constexpr std::size_t kRowBytes = 2 * (sizeof(Row) + 100);
+  const std::size_t names = escaped_size(by_.field) + escaped_size(by_.second_field);
+  // Every row repeats the names and the values.
+  const auto bytes_of = [&](const Values& values, const Series& series) {
+    const std::size_t text =
+        escaped_size(values.first.value_or("")) + escaped_size(values.second.value_or(""));
+    const std::size_t numbers = by_.of.empty() ? 0 : series.bytes;
+    return numbers + series.cells.size() * (kRowBytes + 2 * names + 3 * text);
+  };
+  std::size_t bytes = bytes_of({}, without_) + bytes_of({}, others_);
+  for (const auto& [values, series] : values_) bytes += bytes_of(values, series);
+  return bytes;
+}
+
 std::vector<RecordTally::Row> RecordTally::rows() const {
   std::vector<Row> rows;
   const auto add_rows = [&](const Values& values, const Series& series) {
@@ -347,6 +365,12 @@ std::string key_cell(const std::optional<std::string>& key) {
   return key ? shortened(visible(*key)) : "(none)";
 }
 
+// "2026 "
+std::string year_text(TimeUs time, Zone zone) {
+  const std::string text = rfc3339(time, zone);
+  return text.substr(0, text.find('-', 1)) + ' ';
+}
+
 // The lines below a table that say what is not exact.
 std::string caveats(const std::vector<RecordTally::Row>& rows, std::uint64_t error_max) {
   std::string text;
@@ -379,9 +403,12 @@ std::string RecordTally::chart(Zone zone) const {
   const std::vector<Row> all = printed_rows();
   std::uint64_t most = 1;
   for (const Row& row : all) most = std::max(most, row.records);
+  const bool needs_years =
+      !all.empty() && all.back().group.time - all.front().group.time >= kYearUs;
   for (const Row& row : all) {
     std::vector<std::string>& cells = lines.emplace_back();
     std::ranges::transform(keys_of(row, zone), std::back_inserter(cells), key_cell);
+    if (needs_years) cells.front().insert(0, year_text(row.group.time, zone));
     cells.resize(names.size(), "(others)");
     cells.push_back(grouped(row.records));
     if (row.numbers.count > 0) {

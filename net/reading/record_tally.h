@@ -54,6 +54,9 @@ class RecordTally {
   [[nodiscard]] std::uint64_t error_max() const { return error_max_; }
   // Keeps the `count` most frequent values, and counts the others together.
   void keep_most_frequent(std::size_t count);
+  // Estimates of the memory of the tally, and of what rows() and json() need in addition.
+  [[nodiscard]] std::size_t bytes() const { return value_bytes_ + without_.bytes + others_.bytes; }
+  [[nodiscard]] std::size_t output_bytes() const;
   [[nodiscard]] std::uint64_t total() const { return total_; }
   // Those of them with a number in CountBy::of.
   [[nodiscard]] std::uint64_t with_numbers() const { return with_numbers_; }

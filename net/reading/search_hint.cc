@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -12,6 +13,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -32,8 +34,24 @@ using Names = std::set<std::string, std::less<>>;
 constexpr std::uint64_t kSampleMax = 1'000;
 constexpr std::chrono::seconds kPatience{2};
 constexpr std::size_t kNamesShownMax = 20;
+// Limits for the field names that a sample keeps as suggestions.
+constexpr std::size_t kNamesMax = 1'000;
+constexpr std::size_t kNameBytesMax = 256;
 
-// What to write instead of a name that is no field. Empty if nothing is known.
+// Names the most similar field, or else all of them. Empty if there are none.
+std::string other_fields_text(std::string_view name, const Names& others) {
+  const auto nearest = nearest_word(name, {others.begin(), others.end()});
+  if (nearest) return fmt::format("; did you mean '{}'?", visible(*nearest));
+  if (others.empty()) return {};
+  std::vector<std::string> shown;
+  for (const std::string& other : others) {
+    if (shown.size() < kNamesShownMax) shown.push_back(visible(other));
+  }
+  return fmt::format("; they have: {}{}", fmt::join(shown, ", "),
+                     others.size() > shown.size() ? ", ..." : "");
+}
+
+// What to write in a query instead of a name that is no field. Empty if nothing is known.
 std::string advice_for(std::string_view name, const Names& others) {
   if (name == "stream") return "; streams are chosen beside the query";
   switch (records::role_of(name)) {
@@ -46,15 +64,37 @@ std::string advice_for(std::string_view name, const Names& others) {
     case records::MemberRole::kNone:
       break;
   }
-  const auto nearest = nearest_word(name, {others.begin(), others.end()});
-  if (nearest) return fmt::format("; did you mean '{}'?", visible(*nearest));
-  if (others.empty()) return "; these records have no fields";
-  std::vector<std::string> shown;
-  for (const std::string& other : others) {
-    if (shown.size() < kNamesShownMax) shown.push_back(visible(other));
+  return other_fields_text(name, others);
+}
+
+// The same for `count --by`.
+std::string count_advice_for(std::string_view name, const Names& others) {
+  constexpr auto kIntervals =
+      std::to_array<std::pair<std::string_view, std::string_view>>({{"second", "1s"},
+                                                                    {"minute", "1m"},
+                                                                    {"hour", "1h"},
+                                                                    {"day", "1d"},
+                                                                    {"date", "1d"},
+                                                                    {"week", "7d"},
+                                                                    {"month", "30d"}});
+  for (const auto& [unit, duration] : kIntervals) {
+    if (name != unit && name != fmt::format("{}s", unit)) continue;
+    return fmt::format("; to count by time, give a duration: --by {}", duration);
   }
-  return fmt::format("; they have: {}{}", fmt::join(shown, ", "),
-                     others.size() > shown.size() ? ", ..." : "");
+  if (name == "stream" || name == "shard") {
+    return fmt::format("; to compare {0}s, count each {0} separately", name);
+  }
+  switch (records::role_of(name)) {
+    case records::MemberRole::kMessage:
+      return "; to count by message, use --by msg";
+    case records::MemberRole::kLevel:
+      return "; to count by level, use --by level";
+    case records::MemberRole::kTime:
+      return "; to count by time, give a duration: --by 1h";
+    case records::MemberRole::kNone:
+      break;
+  }
+  return other_fields_text(name, others);
 }
 
 struct Sample {
@@ -98,7 +138,7 @@ Sample sample(Client& client, const TailOptions& where, std::vector<query::Asked
     ++found.records;
     query::each_value(*record, [&](std::string_view name, std::string_view value) {
       if (!query::is_listed(name) || name == "key") return;
-      found.names.emplace(name);
+      if (found.names.size() < kNamesMax) found.names.emplace(name.substr(0, kNameBytesMax));
       if (!found.longer) found.longer = longer_value({.name = name, .value = value}, wanted);
     });
     std::erase_if(asked, [&](const query::AskedField& field) {
@@ -110,8 +150,14 @@ Sample sample(Client& client, const TailOptions& where, std::vector<query::Asked
 
 }  // namespace
 
-std::string missing_field_text(std::string_view name, const Names& others) {
-  return fmt::format("no record has a field '{}'{}", visible(name), advice_for(name, others));
+std::string count_by_hint(Client& client, const TailOptions& where, std::string_view name,
+                          Names others) {
+  std::vector<query::AskedField> none;
+  others.merge(sample(client, where, none).names);
+  if (others.contains(name)) {
+    return fmt::format("none of the counted records has the field '{}'", visible(name));
+  }
+  return fmt::format("no record has a field '{}'{}", visible(name), count_advice_for(name, others));
 }
 
 std::optional<std::string> search_hint(Client& client, const TailOptions& where,
@@ -132,11 +178,14 @@ std::optional<std::string> search_hint(Client& client, const TailOptions& where,
   if (asked.front().name == "_time") {
     return "the time of a record is not in its text; it is chosen beside the query";
   }
-  std::string text = missing_field_text(asked.front().name, found.names);
-  if (found.is_all) return text;
-  constexpr std::string_view kAll = "no record";
-  return fmt::format("none of {}{} records{}", found.records == kSampleMax ? "the newest " : "",
-                     grouped(found.records), text.substr(kAll.size()));
+  const std::string& name = asked.front().name;
+  const std::string subject =
+      found.is_all
+          ? "no record"
+          : fmt::format("none of {}{} records", found.records == kSampleMax ? "the newest " : "",
+                        grouped(found.records));
+  return fmt::format("{} has a field '{}'{}", subject, visible(name),
+                     advice_for(name, found.names));
 }
 
 }  // namespace lignum

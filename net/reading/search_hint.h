@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -11,10 +12,12 @@
 
 namespace lignum {
 
-// Says that no record has this field, and what to write instead. `others` are the fields that there
-// are.
-[[nodiscard]] std::string missing_field_text(std::string_view name,
-                                             const std::set<std::string, std::less<>>& others);
+// Says that no counted record has the field of `count --by`, and what to write instead. `others`
+// are the fields that the count has seen. Reads like search_hint(), to learn the members of
+// messages.
+[[nodiscard]] std::string count_by_hint(Client& client, const TailOptions& where,
+                                        std::string_view name,
+                                        std::set<std::string, std::less<>> others);
 
 // Says why a search finds nothing, or not what it looks like: no record has one of the fields in
 // `asked`, or several values are written as one. Nothing if there is no such reason.

@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <optional>
 #include <set>
 #include <string>
@@ -122,18 +123,18 @@ TailStart start_after(const std::string& cursor, const ChosenStreams& streams) {
   return {.kind = TailStart::Kind::kCursor, .cursor = net::format_cursor(*places)};
 }
 
-std::string since_text(TimeUs time) {
-  return fmt::format("_time:>=@{}.{:06}", time / 1'000'000, time % 1'000'000);
+namespace {
+
+std::string epoch_seconds_text(TimeUs time) {
+  return fmt::format("@{}{}.{:06}", time < 0 ? "-" : "", std::abs(time / 1'000'000),
+                     std::abs(time % 1'000'000));
 }
 
-std::string until_text(TimeUs time) {
-  return fmt::format("_time:<@{}.{:06}", time / 1'000'000, time % 1'000'000);
-}
+}  // namespace
 
-TimeUs first_append_of(TimeUs event) {
-  constexpr TimeUs kClockAheadMax = TimeUs{3600} * 1'000'000;
-  return std::max<TimeUs>(0, event - kClockAheadMax);
-}
+std::string since_text(TimeUs time) { return "_time:>=" + epoch_seconds_text(time); }
+
+std::string until_text(TimeUs time) { return "_time:<" + epoch_seconds_text(time); }
 
 namespace json = boost::json;
 

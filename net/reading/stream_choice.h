@@ -54,10 +54,6 @@ using ChosenStreams = std::map<std::string, StreamId>;
 [[nodiscard]] std::string since_text(TimeUs time);
 [[nodiscard]] std::string until_text(TimeUs time);
 
-// Records that happened at or after `event` were appended at or after this time. A clock may have
-// been up to an hour ahead.
-[[nodiscard]] TimeUs first_append_of(TimeUs event);
-
 // Streams and their shards as JSON objects. docs/cli.md describes the members.
 
 [[nodiscard]] boost::json::object json_stream(const StreamDescription& stream);

@@ -66,6 +66,7 @@ Result<json::object> parse_object(std::string_view text, JsonRules rules) {
 }
 
 Result<void> check_names_once(std::string_view json) {
+  constexpr std::size_t kShownBytesMax = 256;
   // Of the objects that are open, the innermost last.
   std::vector<std::set<std::string>> names;
   for (std::size_t at = 0; at < json.size(); ++at) {
@@ -79,9 +80,9 @@ Result<void> check_names_once(std::string_view json) {
     if (next == std::string_view::npos || json[next] != ':') continue;
     std::string name = characters_of(quoted);
     if (names.back().insert(name).second) continue;
-    return fail(
-        Errc::kInvalidArgument,
-        fmt::format("an object has the member '{}' more than once; rename or remove one", name));
+    return fail(Errc::kInvalidArgument,
+                fmt::format("an object has the member '{}' more than once; rename or remove one",
+                            name.substr(0, kShownBytesMax)));
   }
   return {};
 }

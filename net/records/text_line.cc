@@ -333,4 +333,14 @@ LineFacts read_line(std::string_view line, const RoleOptions& options) {
   return LineReader(options).read(plain);
 }
 
+std::size_t parser_bytes(std::string_view line) {
+  constexpr std::size_t kMemberBytes = 128;
+  // Counting would cost more time than it saves memory.
+  constexpr std::size_t kShortLine = 1024;
+  if (line.size() <= kShortLine) return kMemberBytes / 2 * line.size();
+  const auto members = std::ranges::count_if(
+      line, [](char c) { return c == '=' || c == '{' || c == '[' || c == ',' || c == ':'; });
+  return 3 * line.size() + kMemberBytes * static_cast<std::size_t>(members);
+}
+
 }  // namespace lignum::records

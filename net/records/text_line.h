@@ -5,6 +5,7 @@
 // Pure; may be called from any thread. Only forms that loggers and servers write are taken: a word
 // such as ERROR in the middle of a sentence is no level. So a line may have neither.
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -29,5 +30,9 @@ struct LineFacts {
 // `line` may have several lines; the first one counts. It may also be a JSON object, or name=value
 // pairs (logfmt), which `options` are for.
 [[nodiscard]] LineFacts read_line(std::string_view line, const RoleOptions& options);
+
+// An upper bound for the temporary memory that is needed to parse a line as JSON or logfmt, here or
+// with json_members.h.
+[[nodiscard]] std::size_t parser_bytes(std::string_view line);
 
 }  // namespace lignum::records

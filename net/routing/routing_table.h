@@ -42,6 +42,8 @@ struct StreamRoute {
   std::map<ShardNumber, MovedShard> moved{};
   // Only the settings that were set explicitly.
   StreamConfig config{};
+  // The user whose --max-shards it counts against. Empty if no user has created it.
+  std::string creator{};
 
   // `shard` must exist. One that has never moved has section 0 alone.
   [[nodiscard]] std::vector<Section> sections(ShardNumber shard) const;
@@ -55,7 +57,7 @@ struct StreamRoute {
 // The version of the commands in the logs: it rises when older replicas would not understand one. A
 // node tells its version when it joins and when it says hello; 0: it did not. Raise it together
 // with storage::kDataFormatVersionCommands. 1: placement, and the token; 2: users; 3: consumer
-// groups; 4: moves of shards; 5: topic settings.
+// groups; 4: moves of shards; 5: topic settings, and creators.
 inline constexpr std::uint32_t kCommandVersion = 5;
 inline constexpr std::uint32_t kMovesCommandVersion = 4;
 inline constexpr std::uint32_t kConfigCommandVersion = 5;

@@ -19,6 +19,7 @@
 #include <span>
 #include <utility>
 
+#include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -85,19 +86,20 @@ void Connection::close() {
   if (closed_->exchange(true)) return;
   error_code ignored;
   socket_.close(ignored);
+  slot_.reset();
   session_->close();
   if (session_->broken()) counters_.connections_broken.fetch_add(1, std::memory_order_relaxed);
   on_closed_();
 }
 
-void Connection::on_tick(Moment now) {
+void Connection::on_tick(Moment now, const LoginSlots& logins, bool requires_login) {
   if (closed()) return;
   if (lingering_) {
     if (!linger_end_) linger_end_ = now + kLingerDeadline;
     if (now >= *linger_end_) close();
     return;
   }
-  if (session_->on_tick(now) || fails_trial()) {
+  if (session_->on_tick(now) || misses_login(now, logins, requires_login)) {
     counters_.connections_stalled.fetch_add(1, std::memory_order_relaxed);
     close();
     return;
@@ -109,13 +111,30 @@ void Connection::on_tick(Moment now) {
   }
 }
 
-void Connection::end_trial() {
-  if (!closed() && !session_->is_trusted()) close();
+bool Connection::misses_login(Moment now, const LoginSlots& logins, bool requires_login) {
+  constexpr Moment kTrialDeadline = 2 * kSecond;
+  if (session_->is_trusted() || !(requires_login || facts_.on_trial)) {
+    slot_.reset();
+    return false;
+  }
+  if (slot_) return now >= login_end_;
+  login_end_ = now + (requires_login ? kLoginDeadline : kTrialDeadline);
+  auto evict = [executor = socket_.get_executor(), weak = weak_from_this()] {
+    asio::post(executor, [weak] {
+      const auto self = weak.lock();
+      if (self && !self->session_->is_trusted()) self->close();
+    });
+  };
+  slot_ = logins.take(session_->buffer_bytes(), std::move(evict));
+  return false;
 }
 
-bool Connection::fails_trial() {
-  constexpr int kTicks = 3;
-  return facts_.on_trial && ++trial_ticks_ >= kTicks && !session_->is_trusted();
+void Connection::charge_buffers() {
+  if (closed()) return;
+  const std::size_t bytes = session_->buffer_bytes();
+  if (slot_ && session_->is_trusted()) slot_.reset();
+  if (slot_) return slot_->resize(bytes);
+  if (!session_->charge_buffers(bytes)) close();
 }
 
 void Connection::resume_reading() {
@@ -155,7 +174,7 @@ void Connection::on_read(const error_code& error, std::size_t bytes) {
   if (closed()) return;
   if (error == asio::error::operation_aborted) {
     session_->release_idle();
-    return;
+    return charge_buffers();
   }
   if (error) {
     close();
@@ -176,6 +195,7 @@ void Connection::pump() {
     const bool more = session_->advance();
     const bool at_bound = !session_->wants_read();
     flush(more);
+    charge_buffers();
     // Output that left may have lifted a bound, and requests that were read before may wait there.
     const bool lifted = at_bound && !closed() && !lingering_ && session_->wants_read();
     if (!more && !lifted) return resume_reading();

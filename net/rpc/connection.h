@@ -11,6 +11,7 @@
 #include <optional>
 #include <vector>
 
+#include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
 
@@ -43,10 +44,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void start();
   void drain();
   void close();
-  // Closes the connection unless its session is trusted.
-  void end_trial();
-  // Checks deadlines and releases the memory of idle connections.
-  void on_tick(Moment now);
+  // Checks deadlines and releases the memory of idle connections. If `requires_login`, a session
+  // that is not trusted takes one of `logins`, and is closed after kLoginDeadline.
+  void on_tick(Moment now, const LoginSlots& logins, bool requires_login);
   [[nodiscard]] bool closed() const { return closed_->load(std::memory_order_relaxed); }
 
  private:
@@ -54,8 +54,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // How often the session advances before other connections of the lane have their turn.
   static constexpr std::size_t kRoundsMax = 16;
 
-  // True if it has had its time and is not trusted yet (ConnectionFacts::on_trial).
-  [[nodiscard]] bool fails_trial();
+  // True if the session has had its time to become trusted.
+  [[nodiscard]] bool misses_login(Moment now, const LoginSlots& logins, bool requires_login);
+  // Charges the buffers to the login slot or the client. Closes the connection if they do not fit.
+  void charge_buffers();
   // The loops keep the connection alive.
   static boost::asio::awaitable<void> run_reading(std::shared_ptr<Connection> self);
   static boost::asio::awaitable<void> run_writing(std::shared_ptr<Connection> self);
@@ -86,8 +88,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // Everything was sent; what the peer still sends is discarded.
   bool lingering_ = false;
   std::optional<Moment> linger_end_;
-  // The first tick comes when it opens.
-  int trial_ticks_ = 0;
+  // Held while the session has to become trusted, which must happen by login_end_.
+  std::optional<LoginSlots::Slot> slot_;
+  Moment login_end_ = 0;
   // Bytes arrived since the last tick.
   bool active_ = false;
 };

@@ -32,6 +32,7 @@
 #include <vector>
 
 #include "net/rpc/connection.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -43,28 +44,17 @@ namespace lignum::net {
 ConnectionCensus::Admission ConnectionCensus::admit(const std::string& address, bool local) {
   const MutexLock lock(mutex_);
   std::size_t& same_address = per_address_[address];
-  const bool fits = total_ - trials_.size() < caps_.connections_max &&
+  const bool fits = total_ - trials_ < caps_.connections_max &&
                     (local || same_address < caps_.connections_per_address_max);
   ++total_;
   ++same_address;
+  if (!fits) ++trials_;
   return fits ? Admission::kAdmitted : Admission::kOnTrial;
 }
 
-void ConnectionCensus::begin_trial(std::uint64_t connection, std::function<void()> end) {
-  std::function<void()> oldest;
-  {
-    const MutexLock lock(mutex_);
-    trials_.emplace(connection, std::move(end));
-    if (trials_.size() <= caps_.trials_max) return;
-    oldest = std::move(trials_.begin()->second);
-    trials_.erase(trials_.begin());
-  }
-  oldest();
-}
-
-void ConnectionCensus::leave(std::uint64_t connection, const std::string& address) {
+void ConnectionCensus::leave(const std::string& address, Admission admission) {
   const MutexLock lock(mutex_);
-  trials_.erase(connection);
+  if (admission == Admission::kOnTrial) --trials_;
   const auto found = per_address_.find(address);
   CHECK(found != per_address_.end() && total_ > 0);
   if (--found->second == 0) per_address_.erase(found);
@@ -91,14 +81,20 @@ class ListenerLane : public std::enable_shared_from_this<ListenerLane> {
  public:
   // Shared by all lanes of a listener, and outlives them.
   struct Shared {
-    Shared(SessionFactory sessions, ConnectionCensus::Caps caps,
-           std::chrono::milliseconds between_ticks)
-        : make_session(std::move(sessions)), census(caps), tick(between_ticks) {}
+    Shared(SessionFactory sessions, const ListenerOptions& options)
+        : make_session(std::move(sessions)),
+          census({.connections_max = options.connections_max,
+                  .connections_per_address_max = options.connections_per_address_max}),
+          tick(options.tick),
+          logins(options.logins),
+          requires_login(options.requires_login) {}
 
     const SessionFactory make_session;
     ConnectionCensus census;
     ConnectionCounters counters;
     const std::chrono::milliseconds tick;
+    const LoginSlots logins;
+    const std::function<bool()> requires_login;
   };
 
   ListenerLane(boost::asio::io_context& context, std::shared_ptr<Shared> shared)
@@ -115,6 +111,7 @@ class ListenerLane : public std::enable_shared_from_this<ListenerLane> {
   struct Entry {
     std::shared_ptr<Connection> connection;
     std::string address;
+    ConnectionCensus::Admission admission;
   };
 
   static boost::asio::awaitable<void> run_ticking(std::shared_ptr<ListenerLane> self);
@@ -138,12 +135,13 @@ Moment read_clock() {
 }
 
 void ListenerLane::add(asio::ip::tcp::socket socket, ConnectionFacts facts, std::string address) {
+  using Admission = ConnectionCensus::Admission;
+  const Admission admission = facts.on_trial ? Admission::kOnTrial : Admission::kAdmitted;
   if (closed_) {
-    shared_->census.leave(facts.connection, address);
+    shared_->census.leave(address, admission);
     return;
   }
   const std::uint64_t id = facts.connection;
-  const bool on_trial = facts.on_trial;
   // Posted, because a connection may close in the midst of a walk over all of them.
   auto forget = [weak = weak_from_this(), id] {
     const auto self = weak.lock();
@@ -153,19 +151,11 @@ void ListenerLane::add(asio::ip::tcp::socket socket, ConnectionFacts facts, std:
   auto connection =
       std::make_shared<Connection>(std::move(socket), std::move(facts), shared_->make_session,
                                    shared_->counters, std::move(forget));
-  connections_.emplace(id, Entry{.connection = connection, .address = std::move(address)});
+  connections_.emplace(
+      id, Entry{.connection = connection, .address = std::move(address), .admission = admission});
   shared_->counters.connections_open.fetch_add(1);
   connection->start();
-  if (on_trial) {
-    shared_->census.begin_trial(id, [self = weak_from_this(), weak = std::weak_ptr(connection)] {
-      const auto lane = self.lock();
-      if (!lane) return;
-      asio::post(lane->context_, [weak] {
-        if (const auto tried = weak.lock()) tried->end_trial();
-      });
-    });
-  }
-  connection->on_tick(read_clock());
+  connection->on_tick(read_clock(), shared_->logins, shared_->requires_login());
   if (draining_) connection->drain();
   if (!std::exchange(ticking_, true)) {
     asio::co_spawn(context_, run_ticking(shared_from_this()),
@@ -177,11 +167,12 @@ void ListenerLane::forget(std::uint64_t id) {
   const auto found = connections_.find(id);
   CHECK(found != connections_.end());
   const std::string address = std::move(found->second.address);
+  const ConnectionCensus::Admission admission = found->second.admission;
   connections_.erase(found);
   shared_->counters.connections_open.fetch_sub(1);
   if (connections_.empty()) timer_.cancel();
   // This comes last, because the thread that waits for it may then stop the lanes.
-  shared_->census.leave(id, address);
+  shared_->census.leave(address, admission);
 }
 
 void ListenerLane::drain() {
@@ -199,7 +190,12 @@ asio::awaitable<void> ListenerLane::run_ticking(std::shared_ptr<ListenerLane> se
     self->timer_.expires_after(self->shared_->tick);
     co_await self->timer_.async_wait(asio::as_tuple(asio::use_awaitable));
     const Moment now = read_clock();
-    for (const auto& [id, entry] : self->connections_) entry.connection->on_tick(now);
+    // After stop(), the owner of the function may be gone.
+    const bool requires_login =
+        !self->closed_ && !self->connections_.empty() && self->shared_->requires_login();
+    for (const auto& [id, entry] : self->connections_) {
+      entry.connection->on_tick(now, self->shared_->logins, requires_login);
+    }
   }
   self->ticking_ = false;
 }
@@ -265,12 +261,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
        SessionFactory make_session)
       : host_(std::move(options.host)),
         port_(options.port),
-        shared_(std::make_shared<ListenerLane::Shared>(
-            std::move(make_session),
-            ConnectionCensus::Caps{
-                .connections_max = options.connections_max,
-                .connections_per_address_max = options.connections_per_address_max},
-            options.tick)),
+        shared_(std::make_shared<ListenerLane::Shared>(std::move(make_session), options)),
         report_(std::move(options.report)),
         acceptor_(*lanes.front()),
         pause_(*lanes.front()) {

@@ -69,7 +69,9 @@ RpcServer::RpcServer(const RpcServerOptions& options,
                  .connections_max = options.connections_max,
                  .connections_per_address_max = options.connections_per_address_max,
                  .tick = tick_of(options.session),
-                 .report = options.report},
+                 .report = options.report,
+                 .logins = options.session.budgets.logins,
+                 .requires_login = options.requires_login},
                 lanes, make_sessions(options, shared_)) {
   // Protobuf would write to standard error whenever a client sends something that does not parse.
   google::protobuf::SetLogHandler(nullptr);

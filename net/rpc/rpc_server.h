@@ -39,6 +39,8 @@ struct RpcServerOptions {
   std::shared_ptr<const TlsServer> tls;
   // See ListenerOptions::report.
   std::function<void(const std::string&)> report = [](const std::string&) {};
+  // See ListenerOptions::requires_login.
+  std::function<bool()> requires_login = [] { return false; };
 };
 
 // The server of Lignum's protocol on one address: a Listener whose sessions pass requests to a

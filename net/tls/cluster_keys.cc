@@ -36,6 +36,7 @@ namespace {
 // The labels must never change: with another one a cluster would have other keys.
 constexpr std::string_view kNodeLabel = "lignum node key 1";
 constexpr std::string_view kSignerLabel = "lignum certificate signer 1";
+constexpr std::string_view kBackupLabel = "lignum backup signature 1\n";
 constexpr std::size_t kTokenDigits = 64;
 constexpr std::size_t kEd25519Bytes = 32;
 constexpr int kNameBytesMax = 253;
@@ -105,6 +106,21 @@ std::string base64url(std::span<const std::uint8_t> bytes) {
   std::ranges::replace(text, '+', '-');
   std::ranges::replace(text, '/', '_');
   return text;
+}
+
+// Returns null unless `text` is exactly what base64url() returns for an Ed25519 public key.
+std::shared_ptr<EVP_PKEY> parse_public_key(std::string_view text) {
+  std::array<std::uint8_t, kEd25519Bytes + 1> bytes{};
+  std::string padded = std::string(text) + "=";
+  if (padded.size() != bytes.size() / 3 * 4) return nullptr;
+  std::ranges::replace(padded, '-', '+');
+  std::ranges::replace(padded, '_', '/');
+  const int length =
+      EVP_DecodeBlock(bytes.data(), reinterpret_cast<const std::uint8_t*>(padded.data()),
+                      static_cast<int>(padded.size()));
+  if (length < 0 || base64url(std::span(bytes).first(kEd25519Bytes)) != text) return nullptr;
+  return {EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nullptr, bytes.data(), kEd25519Bytes),
+          EVP_PKEY_free};
 }
 
 template <class Write>
@@ -228,6 +244,30 @@ Result<std::shared_ptr<const ClusterKeys>> ClusterKeys::derive(std::string_view 
   keys->authority_ = make_authority(*keys->signer_, keys->public_key_);
   keys->authority_text_ = certificate_text(*keys->authority_);
   return keys;
+}
+
+std::string ClusterKeys::sign_backup(std::string_view digest) const {
+  const std::string message = std::string(kBackupLabel).append(digest);
+  const std::shared_ptr<EVP_MD_CTX> context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
+  std::string signature(2 * kEd25519Bytes, '\0');
+  std::size_t length = signature.size();
+  CHECK(EVP_DigestSignInit(context.get(), nullptr, nullptr, nullptr, node_key_.get()) == 1);
+  CHECK(EVP_DigestSign(context.get(), reinterpret_cast<std::uint8_t*>(signature.data()), &length,
+                       reinterpret_cast<const std::uint8_t*>(message.data()), message.size()) == 1);
+  return signature;
+}
+
+bool is_public_key(std::string_view text) { return parse_public_key(text) != nullptr; }
+
+bool BackupSignature::is_valid() const {
+  const std::shared_ptr<EVP_PKEY> key = parse_public_key(public_key);
+  const std::string message = std::string(kBackupLabel).append(digest);
+  const std::shared_ptr<EVP_MD_CTX> context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
+  return key != nullptr &&
+         EVP_DigestVerifyInit(context.get(), nullptr, nullptr, nullptr, key.get()) == 1 &&
+         EVP_DigestVerify(context.get(), reinterpret_cast<const std::uint8_t*>(signature.data()),
+                          signature.size(), reinterpret_cast<const std::uint8_t*>(message.data()),
+                          message.size()) == 1;
 }
 
 Result<ClusterKeys::Certificate> ClusterKeys::sign_certificate(

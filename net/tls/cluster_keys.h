@@ -39,6 +39,10 @@ class ClusterKeys {
   [[nodiscard]] EVP_PKEY& node_key() const { return *node_key_; }
   [[nodiscard]] X509& node_certificate() const { return *node_certificate_; }
 
+  // Returns the Ed25519 signature, 64 bytes, of the digest of a backup's file. A label precedes the
+  // digest, so the signature is valid neither in a handshake nor in a certificate.
+  [[nodiscard]] std::string sign_backup(std::string_view digest) const;
+
   // The certificate that foreign programs have to trust, as PEM text. All nodes return equivalent
   // ones.
   [[nodiscard]] const std::string& authority() const { return authority_text_; }
@@ -60,5 +64,18 @@ class ClusterKeys {
 
 // The key of a certificate in the form of ClusterKeys::public_key(). Empty if it is no Ed25519 key.
 [[nodiscard]] std::string public_key_of(const X509& certificate);
+
+// True if `text` has the form of ClusterKeys::public_key().
+[[nodiscard]] bool is_public_key(std::string_view text);
+
+// The result of ClusterKeys::sign_backup(), with what is needed to verify it.
+struct BackupSignature {
+  std::string_view public_key;
+  std::string_view digest;
+  std::string_view signature;
+
+  // False also if the key or the signature is malformed.
+  [[nodiscard]] bool is_valid() const;
+};
 
 }  // namespace lignum::net

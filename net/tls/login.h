@@ -2,8 +2,10 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace lignum::net {
 
@@ -21,6 +23,26 @@ using KeyHash = std::array<std::byte, 32>;
 struct Login {
   std::string user;
   KeyHash key{};
+};
+
+// Decides when a connection is closed because its key was revoked: 4 to 8 s after that. Requests
+// are refused from the first moment on, and the delay lets those refusals reach the client.
+class RevocationTimer {
+ public:
+  // Called on each tick of the connection, with a monotonic time in µs. Calls `is_revoked` once in
+  // kCheckEveryUs. Returns true if the connection must be closed.
+  [[nodiscard]] bool expired(std::int64_t now_us, const auto& is_revoked) {
+    if (now_us < check_at_us_) return false;
+    check_at_us_ = now_us + kCheckEveryUs;
+    const bool before = std::exchange(revoked_, is_revoked());
+    return before && revoked_;
+  }
+
+ private:
+  static constexpr std::int64_t kCheckEveryUs = 4'000'000;
+
+  std::int64_t check_at_us_ = 0;
+  bool revoked_ = false;
 };
 
 }  // namespace lignum::net

@@ -113,6 +113,8 @@ std::shared_ptr<SSL_CTX> make_tls_context() {
   CHECK(SSL_CTX_set_ciphersuites(raw,
                                  "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:"
                                  "TLS_AES_256_GCM_SHA384") == 1);
+  // For TLS 1.2: only AEAD ciphers with forward secrecy (RFC 9325, section 4.2).
+  CHECK(SSL_CTX_set_cipher_list(raw, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1);
   SSL_CTX_set_cert_verify_callback(raw, TlsEngine::Pipe::check_peer, nullptr);
   return context;
 }
@@ -163,6 +165,7 @@ void TlsEngine::commit(std::size_t bytes) {
   if (!std::exchange(heard_, true)) plain_peer_ = first != kAlert && first != kHandshake;
   received_end_ += bytes;
   CHECK(received_end_ <= kInputBytes);
+  input_used_ = std::max(input_used_, received_end_);
   readable_ = true;
   // Nothing counts that comes after the end.
   if (ended_ || trouble_) received_ = received_end_ = 0;
@@ -250,10 +253,17 @@ std::vector<std::byte> TlsEngine::take_output(std::vector<std::byte> spare) {
   return std::exchange(output_, std::move(spare));
 }
 
+std::size_t TlsEngine::buffer_bytes() const {
+  constexpr std::size_t kOpenSslBytes = std::size_t{20} << 10;
+  // OpenSSL keeps a buffer while it has a part of a record.
+  const std::size_t record = SSL_has_pending(ssl_) == 1 ? kRecordBytes : 0;
+  return kOpenSslBytes + record + input_used_ + output_.capacity();
+}
+
 void TlsEngine::release_idle() {
   if (received_ == received_end_) {
     input_.reset();
-    received_ = received_end_ = 0;
+    received_ = received_end_ = input_used_ = 0;
   }
   if (output_.empty()) output_ = std::vector<std::byte>();
 }

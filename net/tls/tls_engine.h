@@ -33,8 +33,8 @@ inline constexpr std::string_view kNodeServerName = "lignum";
 using PeerKeys = std::vector<std::string>;
 
 // Settings that all our connections share: no tickets, no early data, no renegotiation, and groups
-// that the configuration of the machine cannot change. Engines with this context accept
-// certificates only by their key.
+// and AEAD cipher suites that the configuration of the machine cannot change. Engines with this
+// context accept certificates only by their key.
 [[nodiscard]] std::shared_ptr<SSL_CTX> make_tls_context();
 // The same for connections between Lignum's own programs: only TLS 1.3, with keys as nodes have.
 [[nodiscard]] std::shared_ptr<SSL_CTX> make_node_context();
@@ -91,6 +91,8 @@ class TlsEngine {
   [[nodiscard]] const std::optional<Error>& trouble() const { return trouble_; }
 
   [[nodiscard]] bool holds_buffer() const { return input_ != nullptr || output_.capacity() > 0; }
+  // An estimate of the memory in use, including OpenSSL's.
+  [[nodiscard]] std::size_t buffer_bytes() const;
   // Frees empty buffers.
   void release_idle();
 
@@ -113,6 +115,8 @@ class TlsEngine {
   std::unique_ptr<std::byte[]> input_;
   std::size_t received_ = 0;
   std::size_t received_end_ = 0;
+  // The part of input_ that was ever written.
+  std::size_t input_used_ = 0;
   std::vector<std::byte> output_;
   std::size_t output_begin_ = 0;
   bool shaken_ = false;

@@ -45,6 +45,12 @@ class TlsSession final : public Session {
   void drain() override;
   [[nodiscard]] bool finished() const override;
   [[nodiscard]] bool is_trusted() const override { return inner_ && inner_->is_trusted(); }
+  [[nodiscard]] std::size_t buffer_bytes() const override {
+    return engine_->buffer_bytes() + (inner_ ? inner_->buffer_bytes() : 0);
+  }
+  [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
+    return !inner_ || inner_->charge_buffers(bytes);
+  }
   [[nodiscard]] bool broken() const override;
   void close() override;
 

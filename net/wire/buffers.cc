@@ -88,6 +88,10 @@ void ReadBuffer::pop() {
   proven_ = std::exchange(wanted_, prefix_bytes_);
 }
 
+void ReadBuffer::trim() {
+  if (empty() && capacity_ > kChunkBytes) relocate(kFirstChunkBytes);
+}
+
 void ReadBuffer::release() {
   CHECK(empty());
   buffer_.reset();

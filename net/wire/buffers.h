@@ -46,6 +46,12 @@ class ReadBuffer {
   [[nodiscard]] Payload cut(std::size_t at, std::size_t bytes);
   // Passes over the message that await() has found complete.
   void pop();
+  // After pop(): replaces the buffer of a large message, so that only its payload keeps it alive.
+  void trim();
+  // The memory that does not belong to a large message.
+  [[nodiscard]] std::size_t chunk_capacity() const {
+    return capacity_ > kChunkBytes ? 0 : capacity_;
+  }
 
   // Size of the message that is being received, if it needs its own buffer; otherwise 0.
   [[nodiscard]] std::size_t large_message() const { return wanted_ > kChunkBytes ? wanted_ : 0; }
@@ -98,6 +104,8 @@ class SendQueue {
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   // Since the connection was opened.
   [[nodiscard]] std::uint64_t bytes_sent() const { return bytes_sent_; }
+  // The memory that is kept for the next reply.
+  [[nodiscard]] std::size_t spare_bytes() const { return spare_.capacity(); }
   void clear();
   // Frees the buffer that is kept for the next reply.
   void release_idle() { spare_ = std::vector<std::byte>(); }

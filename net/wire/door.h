@@ -46,6 +46,12 @@ class Door final : public Session {
   void drain() override;
   [[nodiscard]] bool finished() const override;
   [[nodiscard]] bool is_trusted() const override { return guest_ && guest_->is_trusted(); }
+  [[nodiscard]] std::size_t buffer_bytes() const override {
+    return guest_ ? guest_->buffer_bytes() : first_.size();
+  }
+  [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
+    return !guest_ || guest_->charge_buffers(bytes);
+  }
   [[nodiscard]] bool broken() const override { return guest_ ? guest_->broken() : late_; }
   void close() override;
 

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/buffers.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -80,6 +81,14 @@ Result<MessageReader::Lengths> MessageReader::parse_prefix(Bytes prefix) const {
                                              lengths.total(), limits_.message_bytes_max));
   }
   return lengths;
+}
+
+Result<std::optional<MessageReader::Lengths>> MessageReader::peek() const {
+  const Bytes unread = buffer_.unread();
+  if (unread.size() < kPrefixBytes) return std::optional<Lengths>();
+  TRY_ASSIGN(lengths, parse_prefix(unread.first(kPrefixBytes)));
+  const bool due = lengths.total() <= unread.size() || lengths.total() > ReadBuffer::kChunkBytes;
+  return due ? std::optional(lengths) : std::nullopt;
 }
 
 Result<std::optional<ReceivedMessage>> MessageReader::next() {

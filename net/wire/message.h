@@ -71,6 +71,13 @@ struct ReceivedMessage {
 // owner reads more while complete messages are waiting, no message is lost, but the buffer grows.
 class MessageReader {
  public:
+  struct Lengths {
+    std::size_t header = 0;
+    std::size_t payload = 0;
+    std::uint32_t crc = 0;
+    [[nodiscard]] std::size_t total() const { return kPrefixBytes + header + payload; }
+  };
+
   explicit MessageReader(MessageLimits limits)
       : limits_(limits), buffer_(kPrefixBytes, limits.message_bytes_max) {}
 
@@ -83,6 +90,9 @@ class MessageReader {
   // Returns the next complete message, or nothing if there is none yet. kProtocol, kUnsupported
   // (version), kTooLarge or kCorrupt (CRC); after an error the stream cannot be read any further.
   [[nodiscard]] Result<std::optional<ReceivedMessage>> next();
+  // Returns what the next message announces, if it is complete or needs a buffer of its own. That
+  // buffer is allocated only after next() was called. Errors as next().
+  [[nodiscard]] Result<std::optional<Lengths>> peek() const;
   // True if no part of the next message has been read.
   [[nodiscard]] bool at_boundary() const { return buffer_.empty(); }
 
@@ -90,18 +100,13 @@ class MessageReader {
   [[nodiscard]] std::span<std::byte> prepare() { return buffer_.prepare(); }
   void commit(std::size_t n) { buffer_.commit(n); }
   [[nodiscard]] std::size_t large_message() const { return buffer_.large_message(); }
+  void trim() { buffer_.trim(); }
+  [[nodiscard]] std::size_t chunk_capacity() const { return buffer_.chunk_capacity(); }
   void release() { buffer_.release(); }
   [[nodiscard]] bool holds_buffer() const { return buffer_.holds_buffer(); }
   [[nodiscard]] std::size_t capacity() const { return buffer_.capacity(); }
 
  private:
-  struct Lengths {
-    std::size_t header = 0;
-    std::size_t payload = 0;
-    std::uint32_t crc = 0;
-    [[nodiscard]] std::size_t total() const { return kPrefixBytes + header + payload; }
-  };
-
   [[nodiscard]] Result<Lengths> parse_prefix(Bytes prefix) const;
 
   MessageLimits limits_;

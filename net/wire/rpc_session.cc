@@ -10,8 +10,11 @@
 
 #include "net/proto/client.pb.h"
 #include "net/tls/login.h"
+#include "net/wire/moment.h"
+#include "net/wire/searches.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -29,7 +32,10 @@ PendingReply::~PendingReply() {
 void PendingReply::operator()(wire::Response response, std::vector<Payload> payload) {
   CHECK(box_ != nullptr);
   const auto box = std::move(box_);
-  box->put({.id = id_, .response = std::move(response), .payload = std::move(payload)});
+  box->put({.id = id_,
+            .response = std::move(response),
+            .payload = std::move(payload),
+            .memory = std::move(memory_)});
 }
 
 namespace {
@@ -52,17 +58,34 @@ RpcSession::RpcSession(Shared& shared, const ConnectionFacts& facts,
                .lane = facts.lane,
                .closed = facts.closed},
       on_trial_(facts.on_trial),
-      session_(shared.options, shared.memory),
-      replies_(std::make_shared<ReplyBox>(std::move(wake))) {}
+      replies_(std::make_shared<ReplyBox>(std::move(wake))),
+      session_(shared.options, [box = replies_] { box->put({.wakes_only = true}); }) {}
 
 RpcSession::~RpcSession() {
-  replies_->close();
+  RpcSession::close();
   if (without_login_) --*without_login_;
+}
+
+void RpcSession::close() {
+  replies_->close();
+  for (const auto& [id, cancelled] : searches_) *cancelled = true;
+}
+
+void RpcSession::cancel(const wire::Request& request) {
+  const auto search = searches_.find(request.cancel().id());
+  if (search != searches_.end()) *search->second = true;
+  wire::Response response;
+  response.mutable_cancel();
+  PendingReply(replies_, request.id())(std::move(response), {});
 }
 
 bool RpcSession::advance() {
   // Handlers that answer at once need not wake the lane.
   replies_->hold();
+  // The node may have learned the key since.
+  if (session_.identity().kind == Identity::Kind::kUnauthenticated && !session_.broken()) {
+    session_.set_identity(shared_.handler.identify(context_));
+  }
   std::size_t dispatched = 0;
   while (dispatched < kDispatchMax) {
     auto incoming = session_.next_request();
@@ -71,19 +94,41 @@ bool RpcSession::advance() {
     ++dispatched;
   }
   const bool at_bound = !session_.wants_read();
-  for (PostedReply& each : replies_->collect()) answer(std::move(each));
+  bool woken = false;
+  for (PostedReply& each : replies_->collect()) {
+    if (each.wakes_only) {
+      woken = true;
+    } else {
+      answer(std::move(each));
+    }
+  }
   // Requests that were left at a bound have been read already: no further byte may come for them.
-  return dispatched == kDispatchMax || (at_bound && session_.wants_read());
+  return woken || dispatched == kDispatchMax || (at_bound && session_.wants_read());
+}
+
+bool RpcSession::on_tick(Moment now) {
+  if (session_.handshaken() && !session_.broken()) {
+    session_.set_identity(shared_.handler.identify(context_));
+    // The reason must be sent.
+    if (session_.broken()) replies_->put({.wakes_only = true});
+  }
+  const auto is_revoked = [this] {
+    return context_.login && !context_.has_token && shared_.handler.is_revoked(*context_.login);
+  };
+  return revocation_.expired(now, is_revoked) || session_.on_tick(now);
 }
 
 void RpcSession::answer(PostedReply answer) {
+  searches_.erase(answer.id);
   if (session_.handshaken()) {
-    session_.reply(answer.id, std::move(answer.response), std::move(answer.payload));
+    session_.reply(answer.id, std::move(answer.response), std::move(answer.payload),
+                   std::move(answer.memory));
   } else if (answer.response.has_failure()) {
     session_.turn_away(Error(static_cast<Errc>(answer.response.failure().code()),
                              answer.response.failure().message()));
   } else {
-    session_.welcome();
+    session_.set_identity(shared_.handler.identify(context_));
+    if (!session_.broken()) session_.welcome();
   }
 }
 
@@ -109,8 +154,15 @@ void RpcSession::dispatch(ServerSession::Incoming incoming) {
   if (incoming.request.has_hello()) return greet(incoming.request.hello(), incoming.request.id());
   shared_.requests.fetch_add(1, std::memory_order_relaxed);
   const std::uint64_t id = incoming.request.id();
+  if (incoming.request.has_cancel()) return cancel(incoming.request);
+  context_.cancelled = nullptr;
+  if (is_search(incoming.request)) {
+    context_.cancelled = searches_[id] = std::make_shared<std::atomic<bool>>(false);
+  }
+  context_.memory = incoming.memory;
   shared_.handler.handle(context_, std::move(incoming.request), std::move(incoming.payload),
-                         PendingReply(replies_, id));
+                         PendingReply(replies_, id, std::move(incoming.memory)));
+  context_.memory = nullptr;
 }
 
 }  // namespace lignum::net

@@ -2,15 +2,23 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
+#include "net/wire/buffers.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
+#include "net/wire/session_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -19,8 +27,29 @@ namespace lignum::net {
 
 namespace {
 
-// Replies up to this size are sent also where no memory is left: they carry what was done.
-constexpr std::size_t kGatedReplyBytes = std::size_t{64} << 10;
+using Kind = Identity::Kind;
+
+// Replies up to this size need no grant, because they may report a change. They count as buffers.
+constexpr std::size_t kGatedReplyBytes = std::size_t{16} << 10;
+
+// The memory of a request. Two bytes of a header can be an object of 64 bytes when parsed.
+std::size_t request_cost(std::size_t header_bytes, std::size_t payload_bytes) {
+  constexpr std::size_t kUsualHeaderBytes = 256;
+  constexpr std::size_t kParsedFactor = 32;
+  return SessionAccount::kRequestBytes + SessionAccount::kCopies * payload_bytes +
+         kParsedFactor * (header_bytes - std::min(header_bytes, kUsualHeaderBytes));
+}
+
+Account::Direction direction_for(std::size_t payload_bytes) {
+  return payload_bytes > 0 ? Account::Direction::kWrite : Account::Direction::kRead;
+}
+
+Error login_required(bool has_key) {
+  if (has_key) return {Errc::kUnavailable, "this node cannot verify the key now; retry"};
+  return {Errc::kUnauthenticated,
+          fmt::format("a message before a login may have at most {} bytes; log in first",
+                      kUnauthenticatedBytesMax)};
+}
 
 void set_failure(wire::Response& response, const Error& error) {
   response.mutable_failure()->set_code(static_cast<std::uint32_t>(error.code()));
@@ -29,31 +58,61 @@ void set_failure(wire::Response& response, const Error& error) {
 
 }  // namespace
 
-ServerSession::ServerSession(const Options& options, MemoryBudget& budget)
+ServerSession::ServerSession(const Options& options, std::function<void()> wake)
     : options_(options),
-      budget_(budget),
-      share_(budget),
+      account_(options.budgets, std::move(wake)),
       reader_(MessageLimits::before_handshake()) {}
 
-void ServerSession::account() { share_.set(receiving_ + outstanding_bytes_ + output_.bytes()); }
-
-void ServerSession::admit_large_message() {
-  const std::size_t size = reader_.large_message();
-  if (size <= receiving_) return;
-  if (!budget_.has_room(size)) {
-    break_off(Error(Errc::kOverloaded,
-                    fmt::format("no memory for a message of {} bytes: connections hold {} of {}",
-                                size, budget_.held(), budget_.bytes_max())));
-    return;
-  }
-  receiving_ = size;
-  account();
+void ServerSession::set_identity(Identity identity) {
+  const auto admitted = account_.set_identity(std::move(identity));
+  if (!admitted) break_off(admitted.error());
 }
 
-bool ServerSession::wants_read() const {
-  return !broken_ && !greeting_ && outstanding_.size() < options_.outstanding_max &&
-         outstanding_bytes_ < options_.outstanding_bytes_max &&
-         output_.bytes() < options_.output_bytes_max;
+std::size_t ServerSession::buffer_bytes() const {
+  return sizeof(*this) + reader_.chunk_capacity() + output_.spare_bytes() +
+         account_.uncovered(output_.bytes());
+}
+
+bool ServerSession::is_below_limits() const {
+  if (broken_ || greeting_ || output_.bytes() >= options_.output_bytes_max) return false;
+  if (account_.is(Kind::kUnauthenticated)) {
+    return outstanding_bytes_ < kUnauthenticatedBytesMax &&
+           output_.bytes() < kUnauthenticatedBytesMax;
+  }
+  return account_.is(Kind::kInternal) || (outstanding_.size() < options_.outstanding_max &&
+                                          outstanding_bytes_ < options_.outstanding_bytes_max);
+}
+
+bool ServerSession::wants_read() const { return !account_.waiting() && is_below_limits(); }
+
+Result<bool> ServerSession::reserve_message() {
+  if (!handshaken_) return true;
+  TRY_ASSIGN(next, reader_.peek());
+  if (!next) return true;
+  if (account_.is(Kind::kUnauthenticated)) {
+    if (next->total() > kUnauthenticatedBytesMax) return std::unexpected(login_required(has_key_));
+    return !account_.waiting();
+  }
+  if (account_.is(Kind::kInternal)) {
+    // The user is known only when the message is complete.
+    if (next->total() <= ReadBuffer::kChunkBytes && !account_.waiting()) return true;
+    return account_.reserve(Account::Direction::kWrite, next->total());
+  }
+  return account_.reserve(direction_for(next->payload), request_cost(next->header, next->payload));
+}
+
+Result<Grant> ServerSession::take_memory(const wire::Request& request, std::size_t header_bytes,
+                                         std::size_t payload_bytes) {
+  const bool internal = account_.is(Kind::kInternal);
+  if (!internal && !account_.is(Kind::kUnauthenticated)) return account_.take();
+  static_cast<void>(account_.take());
+  const Budget& pool = account_.memory();
+  // The copies of an internal append are not charged again: the entry node has charged the user,
+  // and Raft's window bounds them here.
+  const std::size_t cost = request_cost(header_bytes, 0) + payload_bytes;
+  if (!internal) return pool.try_acquire({.name = "(unauthenticated)"}, cost);
+  return pool.try_acquire({.name = request.acts_for(), .direction = direction_for(payload_bytes)},
+                          cost);
 }
 
 void ServerSession::release_idle() {
@@ -62,19 +121,18 @@ void ServerSession::release_idle() {
 }
 
 std::optional<ServerSession::Incoming> ServerSession::next_request() {
-  while (wants_read()) {
+  while (is_below_limits()) {
+    const Result<bool> reserved = reserve_message();
+    if (!reserved) break_off(reserved.error());
+    if (!reserved || !*reserved) return std::nullopt;
     auto message = reader_.next();
     if (!message) {
       break_off(message.error());
       return std::nullopt;
     }
     std::optional<ReceivedMessage>& received = *message;
-    if (!received) {
-      admit_large_message();
-      return std::nullopt;
-    }
+    if (!received) return std::nullopt;
     ++messages_read_;
-    receiving_ = 0;
     if (auto incoming = accept(std::move(*received))) return incoming;
   }
   return std::nullopt;
@@ -88,12 +146,19 @@ std::optional<ServerSession::Incoming> ServerSession::accept(ReceivedMessage mes
     break_off(Error(Errc::kProtocol, "a message header is not a Request"));
     return std::nullopt;
   }
+  const std::size_t header_bytes = message.header.size();
+  reader_.trim();
   if (!handshaken_) return greet(incoming->request) ? std::move(incoming) : std::nullopt;
+  Result<Grant> memory = take_memory(incoming->request, header_bytes, incoming->payload.size());
   if (!admit(incoming->request)) return std::nullopt;
-  const std::size_t bytes = message.header.size() + incoming->payload.size();
+  if (!memory) {
+    refuse(incoming->request.id(), memory.error());
+    return std::nullopt;
+  }
+  incoming->memory = std::make_shared<Grant>(*std::move(memory));
+  const std::size_t bytes = header_bytes + incoming->payload.size();
   outstanding_.emplace(incoming->request.id(), bytes);
   outstanding_bytes_ += bytes;
-  account();
   return incoming;
 }
 
@@ -137,6 +202,7 @@ bool ServerSession::greet(const wire::Request& request) {
                                 request.hello().protocol_version(), kProtocolVersion)));
     return false;
   }
+  has_key_ = request.hello().has_login();
   greeting_ = request.id();
   return true;
 }
@@ -158,12 +224,12 @@ void ServerSession::turn_away(Error why) {
   break_off(std::move(why));
 }
 
-void ServerSession::reply(std::uint64_t id, wire::Response response, std::vector<Payload> payload) {
+void ServerSession::reply(std::uint64_t id, wire::Response response, std::vector<Payload> payload,
+                          std::shared_ptr<Grant> memory) {
   const auto found = outstanding_.find(id);
   CHECK(found != outstanding_.end());
   outstanding_bytes_ -= found->second;
   outstanding_.erase(found);
-  account();
   response.set_id(id);
   const std::size_t header = response.ByteSizeLong();
   // The client could only break off. What is made of many parts comes in pages or is cut short.
@@ -175,11 +241,18 @@ void ServerSession::reply(std::uint64_t id, wire::Response response, std::vector
   }
   std::size_t bytes = header;
   for (const Payload& slice : payload) bytes += slice.size();
-  if (bytes > kGatedReplyBytes && !budget_.has_room(bytes)) {
-    refuse(id, Error(Errc::kOverloaded, "no memory for a large reply; retry, or ask for less"));
-    return;
+  if (bytes <= kGatedReplyBytes || broken_) return send(response, std::move(payload));
+  const std::size_t held = memory->units();
+  if (held >= bytes) {
+    memory->shrink(held - bytes);
+  } else if (held >= std::max(header, bytes - header)) {
+    // A read has reserved its records. The header must not fail it.
+    memory->overdraw(bytes - held);
+  } else if (const auto grown = memory->grow(bytes - held); !grown) {
+    return refuse(id, grown.error());
   }
   send(response, std::move(payload));
+  account_.hold_reply(std::move(memory), bytes, output_.bytes_sent() + output_.bytes());
 }
 
 void ServerSession::refuse(std::uint64_t id, const Error& error) {
@@ -198,7 +271,6 @@ void ServerSession::send(const wire::Response& response, std::vector<Payload> pa
     output_.clear();
     broken_ = Error(Errc::kOverloaded, "the client does not take its replies");
   }
-  account();
 }
 
 void ServerSession::break_off(Error why) {
@@ -210,7 +282,7 @@ void ServerSession::break_off(Error why) {
 
 void ServerSession::sent(std::size_t bytes) {
   output_.sent(bytes);
-  account();
+  account_.sent(output_.bytes_sent());
 }
 
 bool ServerSession::on_tick(Moment now) {
@@ -218,6 +290,10 @@ bool ServerSession::on_tick(Moment now) {
   if (!started_) started_ = now;
   if (!handshaken_ && now - *started_ >= options_.handshake_deadline) {
     late = Error(Errc::kTimeout, "the client did not shake hands in time");
+  }
+  account_.settle_buffers();
+  if (!broken_ && account_.has_waited(now, options_.stall_deadline)) {
+    late = account_.memory().exhausted();
   }
   // A message that waits at one of our own bounds is not the peer's fault.
   if (reader_.at_boundary() || !wants_read()) {

@@ -6,11 +6,14 @@
 // Owned by an RpcSession and called on its lane only. It never blocks, reads no clock and owns no
 // socket, so tests and the simulator run the same class.
 //
-// Memory: before the handshake, messages are limited by MessageLimits::before_handshake(). After
-// it, the number of outstanding requests, their bytes and the bytes to send are limited. At a limit
-// the session stops reading, and TCP slows the client down; nothing is dropped. All sessions of a
-// server share a budget. If it is used up, a large message is refused before memory is allocated
-// for it, and the connection ends (kOverloaded). A large reply is replaced by kOverloaded.
+// Memory: before the handshake, messages are limited by MessageLimits::before_handshake(), and
+// until a login by kUnauthenticatedBytesMax. Each request holds a grant of the client's account.
+// The session stops reading while it waits for that grant, or while it has too many outstanding
+// requests or unsent bytes. TCP then slows the client down; nothing is dropped. A large reply that
+// gets no memory is replaced by kOverloaded.
+//
+// An internal connection serves many users, so it does not wait for any of them: a request that
+// exceeds its user's share of the internal pool is refused with kOverloaded.
 //
 // A client that violates the protocol gets a last Response with id 0 and the reason, and is
 // disconnected. A client is also disconnected if its handshake or a message takes too long, or if
@@ -19,9 +22,10 @@
 //     kHello --hello--> kGreeted --welcome()--> kServing --drain()--> kDraining --> finished
 //        \                 \ turn_away()           \                      \----> broken, finished
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -29,62 +33,15 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
 #include "net/wire/buffers.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {
-
-// A memory limit for all connections of a server together. It covers messages that are being
-// received, payloads of unanswered requests, and replies that clients have not read.
-//
-// Each session has limits of its own (net/wire/server_session.h), but thousands of sessions at
-// their limits would exceed the memory of the machine. Only large items count. The small fixed
-// memory of each connection is limited by the number of connections.
-
-// Shared by the sessions of all lanes. Safe from any thread.
-class MemoryBudget {
- public:
-  explicit MemoryBudget(std::size_t bytes_max) : bytes_max_(bytes_max) {}
-
-  // True if `bytes` more fit. Lanes that ask at the same time may all get true, so the budget can
-  // be exceeded by one message for each lane.
-  [[nodiscard]] bool has_room(std::size_t bytes) const {
-    const std::size_t held = held_.load(std::memory_order_relaxed);
-    return held <= bytes_max_ && bytes <= bytes_max_ - held;
-  }
-  [[nodiscard]] std::size_t held() const { return held_.load(std::memory_order_relaxed); }
-  [[nodiscard]] std::size_t bytes_max() const { return bytes_max_; }
-
- private:
-  friend class MemoryShare;
-  const std::size_t bytes_max_;
-  std::atomic<std::size_t> held_{0};
-};
-
-// The part of a budget that one session uses. Returned to the budget by the destructor. Used by one
-// thread at a time.
-class MemoryShare {
- public:
-  // `budget` must outlive the share.
-  explicit MemoryShare(MemoryBudget& budget) : budget_(budget) {}
-  ~MemoryShare() { set(0); }
-  MemoryShare(const MemoryShare&) = delete;
-  MemoryShare& operator=(const MemoryShare&) = delete;
-
-  void set(std::size_t bytes) {
-    if (bytes == bytes_) return;
-    // Unsigned arithmetic wraps around, so this also subtracts.
-    budget_.held_.fetch_add(bytes - bytes_, std::memory_order_relaxed);
-    bytes_ = bytes;
-  }
-
- private:
-  MemoryBudget& budget_;
-  std::size_t bytes_ = 0;
-};
 
 class ServerSession {
  public:
@@ -100,22 +57,32 @@ class ServerSession {
     std::size_t output_bytes_max = std::size_t{32} << 20;
     // Replies to earlier requests may exceed that limit. Above this one, the connection is closed.
     std::size_t output_bytes_hard_max = std::size_t{256} << 20;
-    // Limit for all sessions together.
-    std::size_t memory_max = std::size_t{512} << 20;
+    // The pools that all sessions share.
+    Budgets budgets = unlimited_budgets();
     // Time from the first tick to the end of the handshake.
     Moment handshake_deadline = 5 * kSecond;
     // Time from the first byte of a message to its last one. Also the time in which a client must
-    // read some of its replies.
+    // read some of its replies, and the longest wait for memory.
     Moment stall_deadline = 60 * kSecond;
   };
 
   struct Incoming {
     wire::Request request;
     Payload payload;
+    // Covers the request. Keep it until the request has ended, and pass it to reply().
+    std::shared_ptr<Grant> memory;
   };
 
-  // `options` and `budget` are shared by all sessions and must outlive them.
-  ServerSession(const Options& options, MemoryBudget& budget);
+  // `options` are shared by all sessions and must outlive them. `wake` is called on any thread,
+  // possibly after the session was destroyed, when memory has arrived: call next_request().
+  ServerSession(const Options& options, std::function<void()> wake);
+
+  // Says who the client is; anonymous at first. Ends the connection if the user has too many.
+  void set_identity(Identity identity);
+  [[nodiscard]] const Identity& identity() const { return account_.identity(); }
+  // See Session.
+  [[nodiscard]] std::size_t buffer_bytes() const;
+  [[nodiscard]] bool charge_buffers(std::size_t bytes) { return account_.charge_buffers(bytes); }
 
   // Reading: prepare(), commit(n), then next_request() until it returns nothing. The first request
   // is the client's hello. Nothing is read after it until welcome() or turn_away() is called.
@@ -133,8 +100,10 @@ class ServerSession {
   void welcome();
   void turn_away(Error why);
   // Sends the reply to the request `id`, which must be outstanding (CHECKed). Sets the id of the
-  // response. A response whose header is over the limit is replaced by kTooLarge.
-  void reply(std::uint64_t id, wire::Response response, std::vector<Payload> payload);
+  // response. A response whose header is over the limit is replaced by kTooLarge. `memory` is the
+  // request's grant, which now covers the reply.
+  void reply(std::uint64_t id, wire::Response response, std::vector<Payload> payload,
+             std::shared_ptr<Grant> memory);
 
   // Writing: fills `pieces` from the front with the bytes to send next and returns how many it
   // filled. The views are valid until the next call of reply(), next_request() or sent().
@@ -165,19 +134,20 @@ class ServerSession {
   // True if the request is a hello that this node understands.
   [[nodiscard]] bool greet(const wire::Request& request);
   void refuse(std::uint64_t id, const Error& error);
-  // Ends the connection if there is no memory for the message that is arriving.
-  void admit_large_message();
-  // Reports the current memory use to the budget.
-  void account();
+  [[nodiscard]] bool is_below_limits() const;
+  // Gets the memory for the next message, once its size is known. False while it waits.
+  [[nodiscard]] Result<bool> reserve_message();
+  // Returns the grant for a request that was received completely.
+  [[nodiscard]] Result<Grant> take_memory(const wire::Request& request, std::size_t header_bytes,
+                                          std::size_t payload_bytes);
   void send(const wire::Response& response, std::vector<Payload> payload);
   void break_off(Error why);
 
   const Options& options_;
-  MemoryBudget& budget_;
-  MemoryShare share_;
+  SessionAccount account_;
   MessageReader reader_;
-  // Admitted size of the large message that is being received.
-  std::size_t receiving_ = 0;
+  // The client has sent a key in its hello.
+  bool has_key_ = false;
   // Id of the hello that nobody has decided about yet.
   std::optional<std::uint64_t> greeting_;
   bool handshaken_ = false;

@@ -63,9 +63,14 @@ class Session {
   virtual void drain() = 0;
   // True if nothing is left to do: close the connection when the output has been sent.
   [[nodiscard]] virtual bool finished() const = 0;
-  // The peer has proved that it belongs to the cluster, or has logged in: it may stay although
-  // there are too many connections.
+  // The peer has proved that it belongs to the cluster, or its key was verified. It needs no login
+  // slot, and may stay although there are too many connections.
   [[nodiscard]] virtual bool is_trusted() const { return false; }
+  // The memory of the connection that no request or reply is charged for.
+  [[nodiscard]] virtual std::size_t buffer_bytes() const { return 0; }
+  // Charges the client for `bytes`, which is buffer_bytes() of the outermost session. False if they
+  // do not fit into its share: close the connection.
+  [[nodiscard]] virtual bool charge_buffers(std::size_t /*bytes*/) { return true; }
   // True if the peer violated the protocol or missed a deadline.
   [[nodiscard]] virtual bool broken() const = 0;
   // Nothing will be sent any more. `wake` must not be called after this returns. Idempotent.

@@ -143,6 +143,11 @@ const User* acting_user(const AccessTable& users, const Caller& caller) {
   return caller.login == nullptr ? nullptr : find_user(users, *caller.login);
 }
 
+std::string acting_user_name(const AccessTable& users, const Caller& caller) {
+  const User* const user = acting_user(users, caller);
+  return user == nullptr ? std::string() : user->name;
+}
+
 std::string name_to_act_for(const AccessTable& users, const Caller& caller) {
   const User* const user = caller.login ? find_user(users, *caller.login) : nullptr;
   return user == nullptr ? Caller::kAnybody : user->name;

@@ -55,6 +55,9 @@ struct UserKey {
   friend bool operator==(const UserKey&, const UserKey&) = default;
 };
 
+// The state machine of group 0 uses it, so a change needs a new net::kCommandVersion.
+inline constexpr std::uint32_t kDefaultMaxShards = 10'000;
+
 struct User {
   std::string name;
   std::vector<Rule> rules;
@@ -62,6 +65,11 @@ struct User {
   // Bytes per second on each node. 0: no limit.
   std::uint64_t write_rate = 0;
   std::uint64_t read_rate = 0;
+  // CPU time for searches on each node, in percent of one core. 0: no limit.
+  std::uint32_t search_cpu = 0;
+  // Limit for the shards of the streams that it has created. Empty: kDefaultMaxShards.
+  // Administrators have no limit.
+  std::optional<std::uint32_t> max_shards{};
   // The number of the next key.
   std::uint32_t next_key = 1;
   [[nodiscard]] bool may(Right right, std::string_view called) const;
@@ -71,12 +79,21 @@ struct User {
 // By name.
 using AccessTable = std::map<std::string, User, std::less<>>;
 
-// How a node treats callers without a login.
+// How a node treats callers without a login, and how long it trusts its users.
 struct AccessPolicy {
   // Other machines can connect to it.
   bool reachable = false;
   // It serves everybody (--insecure).
   bool insecure = false;
+  // How long the users stay trusted after group 0 has confirmed them, in µs. Empty: no limit.
+  std::optional<std::int64_t> staleness_max_us{};
+};
+
+// What group 0 has recorded about a cluster token.
+enum class TokenState : std::uint8_t {
+  kNew,  // nothing yet
+  kCurrent,
+  kRetired,  // a rotation has replaced it
 };
 
 // Returns the user whose key the login has; null if there is none. Without a name, as in HTTP's
@@ -89,6 +106,9 @@ struct AccessPolicy {
 // The user whose rules limit `caller`: the one that it acts for, or that of its login. Null if
 // there is none.
 [[nodiscard]] const User* acting_user(const AccessTable& users, const Caller& caller);
+
+// The name of acting_user(); empty if there is none.
+[[nodiscard]] std::string acting_user_name(const AccessTable& users, const Caller& caller);
 
 // As whom a node's own client asks for the caller: kAnybody without a valid login.
 [[nodiscard]] std::string name_to_act_for(const AccessTable& users, const Caller& caller);

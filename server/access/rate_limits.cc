@@ -19,7 +19,7 @@ constexpr double kSecond = 1e6;
 RateLimits::Bucket& RateLimits::refill(std::string_view user, Flow flow, std::uint64_t rate,
                                        std::int64_t now_us) {
   const auto full = static_cast<double>(rate);
-  auto& buckets = flow == Flow::kWrite ? writes_ : reads_;
+  auto& buckets = buckets_[flow];
   auto found = buckets.find(user);
   if (found == buckets.end()) {
     if (buckets.size() >= kBucketsMax) buckets.clear();
@@ -33,16 +33,14 @@ RateLimits::Bucket& RateLimits::refill(std::string_view user, Flow flow, std::ui
 }
 
 std::int64_t RateLimits::admit(std::string_view user, Flow flow, std::uint64_t rate,
-                               std::uint64_t bytes, std::int64_t now_us) {
+                               std::uint64_t bytes, std::int64_t now_us, std::int64_t patience_us) {
   if (rate == 0) return 0;
   const MutexLock lock(mutex_);
   Bucket& bucket = refill(user, flow, rate, now_us);
-  if (bucket.bytes < 0) {
-    return static_cast<std::int64_t>(
-        std::ceil(-bucket.bytes * kSecond / static_cast<double>(rate)));
-  }
-  bucket.bytes -= static_cast<double>(bytes);
-  return 0;
+  const auto wait_us = static_cast<std::int64_t>(
+      std::ceil(std::max(0.0, -bucket.bytes) * kSecond / static_cast<double>(rate)));
+  if (wait_us <= patience_us) bucket.bytes -= static_cast<double>(bytes);
+  return wait_us;
 }
 
 void RateLimits::charge(std::string_view user, Flow flow, std::uint64_t rate, std::uint64_t bytes,

@@ -14,15 +14,17 @@ namespace lignum::server {
 // One bucket for each user and direction, whatever thread or protocol the bytes come by. It has
 // room for one second, and may fall below zero: so a batch larger than that passes, too, and what
 // follows waits for longer. Until the bucket is full enough again everything of that direction is
-// refused; otherwise later batches would overtake a refused one. Thread-safe.
+// delayed or refused; otherwise later batches would overtake an earlier one. Thread-safe.
 class RateLimits {
  public:
-  enum class Flow : std::uint8_t { kWrite, kRead };
+  // The last two do not count bytes, but microseconds of CPU time and producer ids.
+  enum class Flow : std::uint8_t { kWrite, kRead, kSearchCpu, kProducerIds };
 
-  // Returns 0 and takes `bytes` out of the bucket; or, taking nothing, the µs after which the user
-  // may go on. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
+  // Returns the µs after which the user may go on. Takes `bytes` out of the bucket only if that is
+  // at most `patience_us`. `rate` is in bytes per second; 0: no limit. `now_us` is monotonic.
   [[nodiscard]] std::int64_t admit(std::string_view user, Flow flow, std::uint64_t rate,
-                                   std::uint64_t bytes, std::int64_t now_us) EXCLUDES(mutex_);
+                                   std::uint64_t bytes, std::int64_t now_us,
+                                   std::int64_t patience_us = 0) EXCLUDES(mutex_);
   // Takes out bytes whose number was not known when they were admitted.
   void charge(std::string_view user, Flow flow, std::uint64_t rate, std::uint64_t bytes,
               std::int64_t now_us) EXCLUDES(mutex_);
@@ -39,8 +41,7 @@ class RateLimits {
                                std::int64_t now_us) REQUIRES(mutex_);
 
   Mutex mutex_;
-  std::map<std::string, Bucket, std::less<>> writes_ GUARDED_BY(mutex_);
-  std::map<std::string, Bucket, std::less<>> reads_ GUARDED_BY(mutex_);
+  std::map<Flow, std::map<std::string, Bucket, std::less<>>> buckets_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

@@ -19,8 +19,10 @@
 #include <fmt/ranges.h>
 #include "net/backup/backup_expiry.h"
 #include "net/backup/backup_folder.h"
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_run.h"
 #include "net/backup/backup_store.h"
+#include "net/backup/key_file.h"
 #include "net/backup/live_backup.h"
 #include "net/backup/store_url.h"
 #include "net/client/client.h"
@@ -49,6 +51,7 @@ class BackupSchedule::Worker {
     bool has_streams = false;
     // How the node reaches the cluster with all rights.
     ClientOptions client;
+    std::string cluster_key;
   };
 
   void run() EXCLUDES(mutex_);
@@ -72,9 +75,10 @@ class BackupSchedule::Worker {
   std::optional<Node> wait_until(Clock::time_point time) EXCLUDES(mutex_);
   // Returns the time until a backup is due.
   Result<Duration> turn(const Node& node) EXCLUDES(mutex_);
-  Result<Duration> look(net::BackupStore& store) EXCLUDES(mutex_);
-  Result<void> back_up(net::BackupStore& store, const Node& node) EXCLUDES(mutex_);
-  void expire(net::BackupStore& store, const std::string& newest) EXCLUDES(mutex_);
+  Result<Duration> look(net::BackupStore& store, const net::BackupKeys& keys) EXCLUDES(mutex_);
+  Result<void> back_up(net::BackupStore& store, const Node& node, const net::BackupKeys& keys)
+      EXCLUDES(mutex_);
+  void expire(net::BackupFolder folder, const std::string& newest) EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
   void report(Severity severity, const std::string& text) EXCLUDES(mutex_);
 
@@ -145,9 +149,13 @@ std::optional<BackupSchedule::Worker::Node> BackupSchedule::Worker::wait_until(
 }
 
 Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node& node) {
-  // Each time, so that new credentials are used without a restart.
+  // Each time, so that new credentials and keys are used without a restart.
   TRY_ASSIGN(store, net::open_store(options_.backup_to, interrupted_));
-  TRY_ASSIGN(due, look(*store));
+  net::BackupKeys keys{.clusters = {node.cluster_key}};
+  TRY_ASSIGN(due, look(*store, keys));
+  // On every node, so that a missing file is reported before that node leads.
+  TRY_ASSIGN(encryption, net::read_backup_keys(options_.backup_key_file));
+  keys.encryption = std::move(encryption);
   bool is_needed = node.has_streams;
   {
     const MutexLock lock(mutex_);
@@ -155,17 +163,18 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node
     if (!is_needed) age_from_ = Clock::now();
   }
   if (due > Duration(0) || !node.leads || !is_needed) return due;
-  const auto made = back_up(*store, node);
+  const auto made = back_up(*store, node, keys);
   {
     const MutexLock lock(mutex_);
     progress_.clear();
   }
   TRY(made);
-  return look(*store);
+  return look(*store, keys);
 }
 
-Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::look(net::BackupStore& store) {
-  net::BackupFolder folder(store, cluster_);
+Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::look(net::BackupStore& store,
+                                                                      const net::BackupKeys& keys) {
+  net::BackupFolder folder(store, cluster_, keys);
   TRY_ASSIGN(ages, net::read_ages(folder));
   TRY_ASSIGN(now, store.now());
   const MutexLock lock(mutex_);
@@ -176,7 +185,8 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::look(net::Backu
   return Duration(ages_.due(now, Duration(options_.backup_every).count()) - now);
 }
 
-Result<void> BackupSchedule::Worker::back_up(net::BackupStore& store, const Node& node) {
+Result<void> BackupSchedule::Worker::back_up(net::BackupStore& store, const Node& node,
+                                             const net::BackupKeys& keys) {
   const Clock::time_point begun = Clock::now();
   Clock::time_point logged = begun;
   net::ProgressMeter meter("copied", std::chrono::seconds(1), [&](const std::string& text) {
@@ -190,7 +200,8 @@ Result<void> BackupSchedule::Worker::back_up(net::BackupStore& store, const Node
   TRY_ASSIGN(outcome, net::make_live_backup({.cluster = node.client,
                                              .rate = options_.backup_rate.value_or(0),
                                              .meter = meter,
-                                             .stop = interrupted_},
+                                             .stop = interrupted_,
+                                             .keys = keys.encryption},
                                             store));
   if (!outcome.complete())
     report(Severity::kError, "INCOMPLETE: " + net::missing_in(outcome.backup));
@@ -206,17 +217,16 @@ Result<void> BackupSchedule::Worker::back_up(net::BackupStore& store, const Node
     remarks_ = fmt::format("{}", fmt::join(outcome.remarks, "; "));
     remarks_of_ = net::begun_at(outcome.backup);
   }
-  if (outcome.complete()) expire(store, outcome.name);
+  if (outcome.complete()) expire({store, cluster_, keys}, outcome.name);
   return {};
 }
 
-void BackupSchedule::Worker::expire(net::BackupStore& store, const std::string& newest) {
+void BackupSchedule::Worker::expire(net::BackupFolder folder, const std::string& newest) {
   // It reads the lists of all backups, so frequent backups do not each do it.
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
   // Also with keep = forever there is what interrupted backups have left.
   const Duration keep = options_.backup_keep.value_or(std::chrono::days(36500));
-  net::BackupFolder folder(store, cluster_);
   const auto expired = net::expire_backups(folder, newest, keep.count());
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min<Duration>(keep, std::chrono::days(30)) / kExpiriesPerKeep;
@@ -298,7 +308,8 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
   const Worker::Lines lines =
       worker_->update({.leads = node.router.meta_leader() == NodeId(node.facts.node_id),
                        .has_streams = table != nullptr && table->has_streams(),
-                       .client = std::move(client)});
+                       .client = std::move(client),
+                       .cluster_key = node.facts.cluster_key()});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
 }
 

@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,6 +20,7 @@
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_folder.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
@@ -264,15 +266,28 @@ class Restore {
   Result<void> read_catalogue() {
     TRY_ASSIGN(state, folder_.state(backup_.groups(0)));
     for (const schema::StatePair& pair : state.pairs()) {
-      TRY(catalogue_.restore(pair.key(), pair.value()));
-      if (pair.key().starts_with('u')) outcome_.users.push_back(pair.key().substr(1));
+      if (pair.key().starts_with('u')) {
+        TRY(restore_user(pair));
+      } else {
+        TRY(catalogue_.restore(pair.key(), pair.value()));
+      }
     }
     if (!catalogue_.cluster()) return fail(Errc::kCorrupt, "the catalogue of the backup is empty");
     catalogue_.begin_anew(
         options_.cluster.bytes,
-        {.replica = self_, .address = {}, .command_version = net::kCommandVersion}, options_.token);
+        {.replica = self_, .address = {}, .command_version = net::kCommandVersion});
     outcome_.streams = catalogue_.table()->streams().size();
     return {};
+  }
+
+  Result<void> restore_user(const schema::StatePair& pair) {
+    schema::UserRecord user;
+    if (!user.ParseFromString(pair.value())) {
+      return fail(Errc::kCorrupt, "a user in the catalogue of the backup cannot be decoded");
+    }
+    if (!options_.keep_user_keys) user.clear_keys();
+    outcome_.users.push_back(pair.key().substr(1));
+    return catalogue_.restore(pair.key(), user.SerializeAsString());
   }
 
   Result<void> write_groups() {
@@ -420,6 +435,9 @@ class Restore {
         shard.next = Offset(part.end.next());
         shard.chain = {.low = part.end.chain_low(), .high = part.end.chain_high()};
         shard.last_append = part.end.last_append_us();
+        for (const Part& each : std::views::values(parts)) {
+          shard.event_lead = std::max(shard.event_lead, each.end.event_lead_us());
+        }
         shard.first = part.section.first;
         shard.after = part.section.after;
         shard.successor = part.successor;

@@ -29,14 +29,15 @@ struct RestoreOptions {
   // Random ids of the new cluster and its first node.
   storage::ClusterId cluster;
   NodeIncarnation incarnation;
-  // Of the new cluster. `keep_token` writes it into the directory.
-  std::string token;
+  // Writes the token of the new cluster into the directory.
   std::function<Result<void>()> keep_token = [] { return Result<void>(); };
   // Called with the bytes of batches read so far. An error ends the restore.
   std::function<Result<void>(std::uint64_t bytes)> progress = [](std::uint64_t) {
     return Result<void>();
   };
   SegmentStoreOptions segments;
+  // If false, users keep their rights but lose their keys. Only for an authenticated backup.
+  bool keep_user_keys = false;
 };
 
 struct RestoreOutcome {

@@ -20,7 +20,9 @@
 #include <fmt/ranges.h>
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_folder.h"
+#include "net/backup/backup_keys.h"
 #include "net/backup/backup_store.h"
+#include "net/backup/key_file.h"
 #include "net/backup/live_backup.h"
 #include "net/backup/store_url.h"
 #include "net/proto/backup.pb.h"
@@ -29,7 +31,9 @@
 #include "net/wire/succession.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/backup/restore.h"
+#include "server/meta/meta_state.h"
 #include "server/process/credentials.h"
 #include "server/settings/command_line.h"
 #include "storage/format/data_layout.h"
@@ -72,6 +76,8 @@ Result<std::string> choose_cluster(const RestoreRequest& request, net::BackupSto
 }
 
 std::unexpected<Error> explain_damage(const Error& error) {
+  // A forged backup has the exit code of a damaged one.
+  if (error.code() == Errc::kUnauthenticated) return fail(Errc::kCorrupt, error.message());
   if (error.code() != Errc::kCorrupt && error.code() != Errc::kNotFound)
     return std::unexpected(error);
   return fail(error.code(), error.message() +
@@ -79,9 +85,72 @@ std::unexpected<Error> explain_damage(const Error& error) {
                                 "damaged; choose an earlier one with --at");
 }
 
+// The keys that authenticate and decrypt the backup.
+Result<net::BackupKeys> keys_for_restore(const RestoreRequest& request, const RestoreParts& parts) {
+  TRY_ASSIGN(encryption, net::read_backup_keys(parts.key_file));
+  net::BackupKeys keys{.encryption = std::move(encryption)};
+  if (!request.cluster_key.empty()) {
+    if (!net::is_public_key(request.cluster_key)) {
+      return fail(Errc::kInvalidArgument,
+                  "--cluster-key needs the cluster's public key: the 43 characters after the last "
+                  "'/' of a login line");
+    }
+    keys.clusters = {request.cluster_key};
+  } else if (request.old_cluster_is_gone && !parts.token_file.empty()) {
+    TRY_ASSIGN(token, read_token(parts.token_file));
+    TRY_ASSIGN(cluster, net::ClusterKeys::derive(token));
+    keys.clusters = {cluster->public_key()};
+  }
+  return keys;
+}
+
+// Reads the file of a backup, and refuses it if the folder's keys do.
+Result<schema::BackupRecord> read_accepted(net::BackupFolder& folder, const std::string& name,
+                                           const RestoreRequest& request,
+                                           const RestoreParts& parts) {
+  TRY_ASSIGN(backup, folder.backup(name));
+  const auto accepted = folder.keys().check(backup);
+  if (accepted) return backup;
+  std::string advice = "Name a file that has this key with --backup-key-file";
+  if (!folder.keys().accepts_signer(backup)) {
+    advice = fmt::format(
+        "Either {} that the cluster had then, or the backup is forged; --at "
+        "chooses an earlier one",
+        request.cluster_key.empty() ? parts.token_file + " does not have the token"
+                                    : "--cluster-key is not the key");
+  } else if (backup.key_id().empty()) {
+    advice = "Add --cluster-key to check its signature, or leave out the backup key file";
+  }
+  return fail(accepted.error().code(), fmt::format("{}/backups/{}: {}. {}", folder.cluster(), name,
+                                                   accepted.error().message(), advice));
+}
+
+// An earlier backup does not know of a rotation, so it would accept the rotated token again. The
+// later backup `name` cannot be authenticated with that token; a forged one only rules out the
+// flag.
+Result<void> check_not_rotated(net::BackupFolder& folder, const std::string& name) {
+  const auto later = folder.backup(name);
+  if (!later || later->groups().empty() || folder.keys().accepts_signer(*later)) return {};
+  const auto state = folder.state(later->groups(0));
+  MetaState catalogue;
+  // The record of the cluster sorts first.
+  if (!state || state->pairs().empty() ||
+      !catalogue.restore(state->pairs(0).key(), state->pairs(0).value())) {
+    return {};
+  }
+  const std::string& key = folder.keys().clusters.front();
+  if (catalogue.token_state(key) != TokenState::kRetired) return {};
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("the token was rotated before backup {} and cannot be used again. Give the "
+                  "current token; or, for an earlier backup (--at), replace --old-cluster-is-gone "
+                  "and --token-file with --cluster-key={}",
+                  name, key));
+}
+
 // The newest backup that fits the request.
 Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
-                      net::BackupStore& store) {
+                      net::BackupStore& store, const net::BackupKeys& keys) {
   std::optional<TimeUs> until;
   if (!request.at.empty()) {
     TRY_ASSIGN(time, parse_time(request.at, parts.now.wall_us));
@@ -90,11 +159,12 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
     until = time % kSecondUs == 0 ? time + kSecondUs - 1 : time;
   }
   TRY_ASSIGN(cluster, choose_cluster(request, store));
-  net::BackupFolder folder(store, cluster);
+  net::BackupFolder folder(store, cluster, keys);
   TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
   std::size_t incomplete = 0;
   for (const auto& [name, file] : files | std::views::reverse) {
-    auto read = folder.backup(name);
+    if (request.old_cluster_is_gone) TRY(check_not_rotated(folder, name));
+    auto read = read_accepted(folder, name, request, parts);
     // Names begin with the time: a damaged backup after `until` does not matter.
     const bool is_later =
         until && (read ? read->moment_us() > *until
@@ -102,6 +172,10 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
     if (is_later) continue;
     // The operator has deleted a damaged file, as 'logctl backup verify' advises.
     if (!read && file.deleted && read.error().code() == Errc::kCorrupt) continue;
+    if (!read && file.deleted && read.error().code() == Errc::kUnauthenticated) {
+      parts.remark("skipping a deleted backup: " + read.error().message());
+      continue;
+    }
     if (!read) return explain_damage(read.error());
     schema::BackupRecord& backup = *read;
     if (request.incomplete || net::is_complete(backup)) {
@@ -136,8 +210,9 @@ Result<std::string> choose_token(const RestoreRequest& request, const RestorePar
         Errc::kInvalidArgument,
         fmt::format("{} has the token of the cluster that the backup is of. If that cluster "
                     "is gone for ever, add --old-cluster-is-gone; if not, leave out "
-                    "--token-file, and the new cluster gets a token of its own",
-                    parts.token_file));
+                    "--token-file, so that the new cluster gets a token of its own, and "
+                    "authenticate the backup with --cluster-key={}",
+                    parts.token_file, keys->public_key()));
   }
   return fail(
       Errc::kInvalidArgument,
@@ -205,6 +280,12 @@ void print_outcome(const RestoreRequest& request, const RestoreParts& parts,
   if (!outcome.users.empty()) {
     parts.print(fmt::format("users of that time, also those deleted since: {}\n",
                             fmt::join(outcome.users, ", ")));
+    if (!request.old_cluster_is_gone) {
+      parts.print(
+          fmt::format("their keys were not restored; make new ones with: logctl "
+                      "--token-file {}/{} users key add NAME\n",
+                      parts.data, storage::kTokenFileName));
+    }
   }
   parts.print(fmt::format("the token {} is in {}/{}; other nodes need it to join\n",
                           request.old_cluster_is_gone ? "of the old cluster" : "of the new cluster",
@@ -218,7 +299,8 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreParts& part
   const std::atomic<bool> never = false;
   TRY_ASSIGN(store, net::open_store(request.url, never));
   if (const auto all = store->include_old_versions(); !all) parts.remark(all.error().message());
-  TRY_ASSIGN(chosen, choose(request, parts, *store));
+  TRY_ASSIGN(keys, keys_for_restore(request, parts));
+  TRY_ASSIGN(chosen, choose(request, parts, *store, keys));
   if (chosen.deleted)
     parts.remark("this backup was deleted; it is read from the bucket's versions");
   const schema::BackupRecord& backup = chosen.backup;
@@ -229,8 +311,15 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreParts& part
   parts.print(fmt::format("backup of {}: {} records, {}, cluster {}\n",
                           rfc3339(backup.moment_us(), Zone::kLocal), grouped(backup.records()),
                           human_bytes(backup.bytes()), chosen.cluster));
+  if (keys.empty()) {
+    parts.remark(fmt::format(
+        "warning: this backup is not authenticated, so its records and the rights of its users may "
+        "be forged. It is signed with cluster key {}; if your login lines do not end with that "
+        "key, do not use it. --cluster-key makes this check",
+        backup.cluster_key()));
+  }
   TRY(check_room(request, parts, backup));
-  net::BackupFolder folder(*store, chosen.cluster);
+  net::BackupFolder folder(*store, chosen.cluster, keys);
   if (request.dry_run) {
     const auto present = net::PresenceCheck(folder).check(backup);
     if (!present) return explain_damage(present.error());
@@ -251,10 +340,11 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreParts& part
   const auto outcome = restore_backup(*root, folder, backup,
                                       {.cluster = cluster,
                                        .incarnation = NodeIncarnation(parts.make_number()),
-                                       .token = token,
                                        .keep_token = [&] { return token_file.store(token); },
                                        .progress = progress,
-                                       .segments = {}});
+                                       .segments = {},
+                                       // choose_token() has matched the token with the signer.
+                                       .keep_user_keys = request.old_cluster_is_gone});
   if (parts.progress) parts.progress("");
   if (!outcome) return explain_damage(outcome.error());
   print_outcome(request, parts, backup, *outcome);

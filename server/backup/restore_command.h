@@ -21,6 +21,8 @@ struct RestoreParts {
   std::string data;
   // The file of --token-file; may be empty.
   std::string token_file;
+  // The file of backup.key_file; may be empty.
+  std::string key_file{};
   Now now;
   // Random numbers, and a new token.
   std::function<std::uint64_t()> make_number;
@@ -33,7 +35,8 @@ struct RestoreParts {
 };
 
 // Runs the command. kInvalidArgument: the flags or the token do not fit. kNotFound: there is no
-// such backup. kLocked: a logd uses the directory. Other errors as for restore_backup().
+// such backup. kLocked: a logd uses the directory. kCorrupt: the backup is damaged or
+// forged. kUnsupported: its backup key is missing. Other errors as for restore_backup().
 [[nodiscard]] Result<void> run_restore(const RestoreRequest& request, const RestoreParts& parts);
 
 }  // namespace lignum::server

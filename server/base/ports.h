@@ -32,6 +32,7 @@ enum class Pool : std::uint8_t {
   kBackground,  // checkpoints, images, cleaning: one thread, in the order of submission
   kPrepare,     // fills later segments with zeros; one thread, in order. Appends may wait for it
   kIdle,        // finders and packing; one thread, in order, which runs only while a core is free
+  kSearch,      // steps of searches; one thread for each unit of net::Budgets::searches
 };
 
 enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };

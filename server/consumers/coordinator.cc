@@ -59,7 +59,10 @@ void Coordinator::begin() {
   for (const auto& [key, stored] : state_.consumers().groups()) {
     schema::ConsumerMembers members;
     if (stored.members.empty() || !members.ParseFromString(stored.members)) continue;
-    settle(lives_.emplace(key, Live{.members = Membership(members, now_us())}).first);
+    settle(
+        lives_
+            .emplace(key, Live{.members = Membership(members, now_us()), .creator = stored.creator})
+            .first);
   }
 }
 
@@ -68,6 +71,7 @@ void Coordinator::end() {
   for (auto& [key, live] : lives_) live.members.resign();
   lives_.clear();
   member_bytes_ = 0;
+  creator_bytes_.clear();
   due_at_.reset();
 }
 
@@ -79,12 +83,17 @@ Decision<void> Coordinator::check_serving(ShardKey home) const {
 
 void Coordinator::settle(Lives::iterator live) {
   Membership& members = live->second.members;
-  member_bytes_ += members.bytes() - std::exchange(live->second.counted, members.bytes());
+  const std::string& creator = live->second.creator;
+  // Unsigned arithmetic wraps around, so this also subtracts.
+  const std::size_t added = members.bytes() - std::exchange(live->second.counted, members.bytes());
+  member_bytes_ += added;
+  creator_bytes_[creator] += added;
+  if (creator_bytes_.at(creator) == 0) creator_bytes_.erase(creator);
   if (auto unsaved = members.take_unsaved(now_us())) {
     const bool empty = unsaved->empty();
     if (empty) unsaved = encode_empty(live->first, members.protocol_type());
     // The outcome may come at once, and settles it again.
-    return propose(live->first.home, encode_set_members(live->first, *unsaved),
+    return propose(live->first.home, encode_set_members(live->first, *unsaved, creator),
                    EntryUse::kTakesSpace,
                    [this, live, empty, reign = reign_](Decision<void> outcome) {
                      if (reign != reign_) return;
@@ -144,19 +153,36 @@ void Coordinator::propose(ShardKey home, Payload command, EntryUse use, Tell<voi
   CHECK(waits.has_value());
 }
 
+bool Coordinator::has_room(const Live& live, const schema::ConsumerMember& member) const {
+  const std::size_t bytes = Membership::bytes_of(member);
+  // Members that join again have a higher limit, so that new ones cannot block a rebalance.
+  const std::size_t factor = member.id().empty() ? 1 : 2;
+  if (live.creator.empty()) return member_bytes_ + bytes <= factor * kMemberBytesMax;
+  const std::size_t added = bytes - std::min(bytes, live.members.bytes_replaced_by(member));
+  if (added == 0) return true;
+  // The rule of net/wire/budget.h: afterwards the creator holds no more than remains free.
+  const auto held = creator_bytes_.find(live.creator);
+  const std::size_t free = kMemberBytesMax - std::min(kMemberBytesMax, member_bytes_ + added);
+  return added + (held == creator_bytes_.end() ? 0 : held->second) <= factor * free;
+}
+
 void Coordinator::join(const ConsumerKey& key, JoinWish wish, Tell<Generation> tell) {
   if (const auto serving = check_serving(key.home); !serving) {
     return tell(std::unexpected(serving.error()));
   }
-  // Members that join again have a higher limit, so that new ones cannot block a rebalance.
-  const std::size_t limit = wish.member.id().empty() ? kMemberBytesMax : 2 * kMemberBytesMax;
-  if (member_bytes_ + Membership::bytes_of(wish.member) > limit) {
+  const auto [live, fresh] = lives_.try_emplace(key);
+  if (fresh) {
+    const StoredConsumers* const stored = state_.consumers().find(key);
+    live->second.creator =
+        stored == nullptr || stored->creator.empty() ? wish.user : stored->creator;
+  }
+  if (!has_room(live->second, wish.member)) {
+    if (fresh) lives_.erase(live);
     return tell(std::unexpected(Denial::kFull));
   }
   // The time tells it from the ids of other leaders, and of the cluster before a restore.
   std::string id = fmt::format("{}-{:x}-{:x}", wish.member.client().substr(0, kClientInIdBytesMax),
                                ports_.now().wall_us, ++members_made_);
-  const auto live = lives_.try_emplace(key).first;
   live->second.members.join(std::move(wish), std::move(id), now_us(), std::move(tell));
   settle(live);
 }
@@ -198,7 +224,8 @@ void Coordinator::commit(const ConsumerKey& key, const Claim& claim,
                                    : live->second.members.check_commit(claim, now_us());
   }
   if (!allowed || offsets.empty()) return tell(allowed);
-  propose(key.home, encode_commit_offsets(key, offsets), EntryUse::kTakesSpace, std::move(tell));
+  propose(key.home, encode_commit_offsets(key, offsets, claim.user), EntryUse::kTakesSpace,
+          std::move(tell));
 }
 
 void Coordinator::forget(const ConsumerKey& key, Tell<void> tell) {

@@ -58,7 +58,8 @@ class Coordinator {
   static constexpr std::int64_t kKeptMs = std::int64_t{7} * 24 * 3'600'000;
   // A consumer group without members and offsets is forgotten after so long, as in Kafka.
   static constexpr std::int64_t kEmptyKeptMs = 600'000;
-  // Limit for the memory of all members. Those that join again may reach twice as much.
+  // Limit for the memory of all members. Those that join again may reach twice as much. The
+  // consumer groups of one creator get a share of it; see has_room().
   static constexpr std::size_t kMemberBytesMax = std::size_t{32} << 20;
   // Time limit of a commit, and of a confirmation.
   static constexpr std::int64_t kDeadlineUs = 5'000'000;
@@ -112,10 +113,14 @@ class Coordinator {
     Membership members;
     // Its part of member_bytes_.
     std::size_t counted = 0;
+    // As in StoredConsumers.
+    std::string creator{};
   };
   using Lives = std::map<ConsumerKey, Live>;
 
   [[nodiscard]] Decision<void> check_serving(ShardKey home) const;
+  // True if the memory for members allows `member` to join.
+  [[nodiscard]] bool has_room(const Live& live, const schema::ConsumerMember& member) const;
   // Called after each change of a membership: stores it, counts it, and sets the timer. Removes it
   // if it is over.
   void settle(Lives::iterator live);
@@ -135,6 +140,8 @@ class Coordinator {
   // The consumer groups with members.
   Lives lives_;
   std::size_t member_bytes_ = 0;
+  // The same by creator. Without entries of 0.
+  std::map<std::string, std::size_t> creator_bytes_;
   // Rises with each end(), so that outcomes from an earlier leadership are ignored.
   std::uint64_t reign_ = 0;
   std::uint64_t members_made_ = 0;

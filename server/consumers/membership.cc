@@ -62,6 +62,14 @@ std::size_t Membership::bytes_of(const schema::ConsumerMember& member) {
   return bytes;
 }
 
+std::size_t Membership::bytes_replaced_by(const schema::ConsumerMember& member) const {
+  const auto former = std::ranges::find_if(members_, [&member](const auto& each) {
+    if (!member.id().empty()) return each.first == member.id();
+    return member.has_instance() && instance_of(each.second.record) == member.instance();
+  });
+  return former == members_.end() ? 0 : former->second.bytes;
+}
+
 Membership::Membership(const schema::ConsumerMembers& stored, std::int64_t now)
     : phase_(stored.members().empty() ? Phase::kEmpty : Phase::kStable),
       generation_(stored.generation()),

@@ -45,6 +45,8 @@ struct Claim {
   // A name that stays the same over restarts (KIP-345).
   std::optional<std::string> instance{};
   std::int32_t generation = -1;
+  // The user who sends a commit. Empty in a cluster without users.
+  std::string user{};
 };
 
 struct JoinWish {
@@ -54,6 +56,8 @@ struct JoinWish {
   std::string protocol_type;
   // Becomes true when nobody waits for the reply any more. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
+  // As in Claim.
+  std::string user{};
 };
 
 struct Generation {
@@ -143,6 +147,8 @@ class Membership {
   // About the memory of the members, without their assignments.
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   [[nodiscard]] static std::size_t bytes_of(const schema::ConsumerMember& member);
+  // The part of bytes() that is freed if `member` joins: that of the member which it replaces.
+  [[nodiscard]] std::size_t bytes_replaced_by(const schema::ConsumerMember& member) const;
 
  private:
   struct Member {

@@ -5,13 +5,11 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <expected>
 #include <functional>
-#include <iterator>
+#include <limits>
 #include <memory>
 #include <optional>
-#include <ranges>
 #include <string>
 #include <utility>
 #include <variant>
@@ -163,13 +161,33 @@ void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
   }
   const bool is_first = queue_.empty();
   queued_bytes_ += request.batch.size();
-  queue_.push_back({.request = std::move(request), .reply = std::move(reply)});
+  if (const std::int64_t due = request.not_before_us; due != 0) {
+    delayed_.emplace(due, Queued{.request = std::move(request), .reply = std::move(reply)});
+    return replica_.wake_by(due);
+  }
+  // A delayed append that is due may be an earlier one of the same producer.
+  if (!delayed_.empty()) release_delayed(ports_.now().monotonic_us);
+  enqueue({.request = std::move(request), .reply = std::move(reply)});
   if (!is_first) return;
   if (buggify(Buggify::kServerAppendQueued)) {
     return replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
   }
   drain_queue();
   if (has_queued()) replica_.wake_by(ports_.now().monotonic_us + kSweepUs);
+}
+
+void DataGroup::enqueue(Queued append) {
+  if (queue_.empty() && held_.empty()) next_turns_.clear();
+  std::uint64_t& next_turn = next_turns_[append.request.account];
+  const std::uint64_t turn = std::max(next_turn, virtual_time_);
+  next_turn = turn + append.request.batch.size();
+  queue_.emplace(std::pair(turn, ++arrivals_), std::move(append));
+}
+
+void DataGroup::release_delayed(std::int64_t now_us) {
+  while (!delayed_.empty() && delayed_.begin()->first <= now_us) {
+    enqueue(std::move(delayed_.extract(delayed_.begin()).mapped()));
+  }
 }
 
 bool DataGroup::is_in_transition(ShardKey shard) const {
@@ -190,7 +208,7 @@ void DataGroup::drain_queue() {
       ++each;
       continue;
     }
-    std::ranges::move(each->second | std::views::reverse, std::front_inserter(queue_));
+    queue_.merge(each->second);
     each = held_.erase(each);
   }
   while (!queue_.empty() && serve_first()) {
@@ -198,23 +216,23 @@ void DataGroup::drain_queue() {
 }
 
 DataGroup::Queued DataGroup::take_first() {
-  Queued first = std::move(queue_.front());
-  queue_.pop_front();
+  virtual_time_ = std::max(virtual_time_, queue_.begin()->first.first);
+  Queued first = std::move(queue_.begin()->second);
+  queue_.erase(queue_.begin());
   queued_bytes_ -= first.request.batch.size();
   return first;
 }
 
 bool DataGroup::serve_first() {
-  const AppendRequest& request = queue_.front().request;
+  const AppendRequest& request = queue_.begin()->second.request;
   const auto reject = [this](Refusal refusal) {
     take_first().reply(std::unexpected(std::move(refusal)));
     return true;
   };
   if (request.keeps_order) {
     if (held_.contains(request.shard) || is_in_transition(request.shard)) {
-      std::deque<Queued>& held = held_[request.shard];
-      held.push_back(std::move(queue_.front()));
-      queue_.pop_front();
+      Queue& held = held_[request.shard];
+      held.insert(queue_.extract(queue_.begin()));
       return true;
     }
     const Shard* const shard = state_->find(request.shard);
@@ -260,21 +278,23 @@ void DataGroup::sweep_queue(const Now& now) {
   sweep_at_ = now.monotonic_us + kSweepUs;
   // Replies are sent last, because they may append again.
   std::vector<Reply<AppendOutcome>> ended;
-  const auto sweep = [&](std::deque<Queued>& appends) {
-    for (Queued& each : std::exchange(appends, {})) {
-      const AppendRequest& request = each.request;
+  const auto sweep = [&](Queue& appends) {
+    for (auto each = appends.begin(); each != appends.end();) {
+      const AppendRequest& request = each->second.request;
       if (request.deadline_monotonic_us <= now.monotonic_us ||
           (request.abandoned && *request.abandoned) || buggify(Buggify::kServerAppendAbandoned)) {
         queued_bytes_ -= request.batch.size();
-        ended.push_back(std::move(each.reply));
+        ended.push_back(std::move(each->second.reply));
+        each = appends.erase(each);
       } else {
-        appends.push_back(std::move(each));
+        ++each;
       }
     }
   };
   for (auto& [shard, appends] : held_) sweep(appends);
   std::erase_if(held_, [](const auto& each) { return each.second.empty(); });
   sweep(queue_);
+  std::erase_if(next_turns_, [this](const auto& each) { return each.second <= virtual_time_; });
   for (Reply<AppendOutcome>& reply : ended) {
     reply(refuse(Errc::kTimeout,
                  fmt::format("the append timed out in the queue of group {} and was not stored; "
@@ -284,13 +304,14 @@ void DataGroup::sweep_queue(const Now& now) {
 }
 
 void DataGroup::refuse_queue(const Refusal& refusal) {
+  release_delayed(std::numeric_limits<std::int64_t>::max());
   auto held = std::exchange(held_, {});
-  std::deque<Queued> queued = std::exchange(queue_, {});
+  Queue queued = std::exchange(queue_, {});
   if (!mutant(Mutant::kQueuedBytesLeak)) queued_bytes_ = 0;
   for (auto& [shard, appends] : held) {
-    for (Queued& each : appends) each.reply(std::unexpected(refusal));
+    for (auto& [turn, each] : appends) each.reply(std::unexpected(refusal));
   }
-  for (Queued& each : queued) each.reply(std::unexpected(refusal));
+  for (auto& [turn, each] : queued) each.reply(std::unexpected(refusal));
 }
 
 std::optional<Offset> DataGroup::known_start(const AdmissionRequest& request) const {
@@ -558,6 +579,7 @@ void DataGroup::on_applied(const Entry& entry) {
 }
 
 std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
+  release_delayed(now.monotonic_us);
   if (has_queued() && now.monotonic_us >= sweep_at_) sweep_queue(now);
   drain_queue();
   if (starts_untold_) forget_below_starts();
@@ -572,6 +594,7 @@ std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
   if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
   if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);
   if (has_queued()) next = std::min(next, sweep_at_);
+  if (!delayed_.empty()) next = std::min(next, delayed_.begin()->first);
   return next;
 }
 

@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <expected>
 #include <functional>
 #include <map>
@@ -68,9 +67,10 @@ struct DataGroupHooks {
 // A refusal that depends on entries in flight is sent only after they are applied (rule A3).
 //
 // A busy group never refuses an append, because a later one could overtake it. Appends wait in
-// order, until their deadlines, while a segment is being prepared or too much is uncommitted. The
-// queue has no limit of its own: its batches count in the memory of their connections, which stop
-// reading at their limits (docs/design/0023-back-pressure.md). If the disk is full, appends are
+// order, until their deadlines, while a segment is being prepared or too much is uncommitted.
+// Accounts take turns by bytes (start-time fair queueing; Goyal, Vin and Cheng, 1996), each in
+// order. The queue has no limit of its own, because every batch holds a grant of the memory pool
+// (docs/design/0023-back-pressure.md). If the disk is full, appends are
 // refused with kNoSpace, and everything else continues.
 //
 // Every ShardKey here is the stored key of a section (net/routing/sections.h).
@@ -145,6 +145,8 @@ class DataGroup final : public Group {
     AppendRequest request;
     Reply<AppendOutcome> reply;
   };
+  // By turn: the virtual time in bytes, and then the order of arrival.
+  using Queue = std::map<std::pair<std::uint64_t, std::uint64_t>, Queued>;
 
   void on_admitting() override;
   void on_leadership_lost() override;
@@ -152,9 +154,15 @@ class DataGroup final : public Group {
   void on_restored() override;
   std::optional<std::int64_t> on_timer(const Now& now) override;
 
-  [[nodiscard]] bool has_queued() const { return !queue_.empty() || !held_.empty(); }
+  [[nodiscard]] bool has_queued() const {
+    return !queue_.empty() || !held_.empty() || !delayed_.empty();
+  }
   // True while the shard takes no appends, but is about to take them or to pass them on.
   [[nodiscard]] bool is_in_transition(ShardKey shard) const;
+  // Gives the append its turn in queue_.
+  void enqueue(Queued append);
+  // Moves the delayed appends that are due to the queue.
+  void release_delayed(std::int64_t now_us);
   // Serves queued appends in order, until one has to wait for room.
   void drain_queue();
   // Serves the first append of queue_. Returns false if it has to wait for room.
@@ -208,11 +216,18 @@ class DataGroup final : public Group {
   IdleWork idle_work_;
   MemberKeeper members_;
   LeaderSpread spread_;
-  std::deque<Queued> queue_;
+  Queue queue_;
+  // The latest turn that was served, and the earliest next turn of the accounts that are ahead of
+  // it.
+  std::uint64_t virtual_time_ = 0;
+  std::map<std::string, std::uint64_t> next_turns_;
+  std::uint64_t arrivals_ = 0;
   // Appends that have left queue_ and wait for a shard in transition, so that they do not block
-  // other shards. They are older than those of the same shard in queue_. No list is empty.
-  std::map<ShardKey, std::deque<Queued>> held_;
-  // Of both.
+  // other shards. They keep their turns. No list is empty.
+  std::map<ShardKey, Queue> held_;
+  // Appends that have not entered queue_ yet, by AppendRequest::not_before_us.
+  std::multimap<std::int64_t, Queued> delayed_;
+  // Of all three.
   std::size_t queued_bytes_ = 0;
   std::int64_t sweep_at_ = 0;
   // The last append that checked for room found the disk full.

@@ -46,6 +46,7 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   end.set_start(shard->start.value());
   end.set_next(shard->next.value());
   end.set_last_append_us(shard->last_append);
+  end.set_event_lead_us(shard->event_lead);
   end.set_chain_low(shard->chain.low);
   end.set_chain_high(shard->chain.high);
 }
@@ -68,8 +69,6 @@ std::optional<std::string> backup_value(std::string_view key, std::string_view v
   if (key == "c") {
     schema::ClusterRecord record;
     if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) return std::nullopt;
-    // Whoever has the token may do everything, and a backup is kept by others.
-    record.clear_token();
     record.clear_nodes();
     return record.SerializeAsString();
   }

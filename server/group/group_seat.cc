@@ -131,7 +131,7 @@ std::unique_ptr<Group> GroupSeat::make_group(OpenedGroup& opened) {
                        .data_groups = std::move(data_groups),
                        .defaults = shared_.host.defaults,
                        .replace_after_us = shared_.host.replace_after_us,
-                       .new_token = shared_.host.new_token,
+                       .cluster_key = shared_.host.cluster_key,
                        .sizes = shared_.sizes,
                        .damaged = [this] { on_damaged(); },
                        .catalogue_changed = [this] { shared_.catalogue_changed(); }},

@@ -65,8 +65,8 @@ struct GroupHostParts {
   std::function<std::unique_ptr<Ports>(GroupId)> make_ports;
   Ports& boot_ports;
   MetaDefaults defaults;
-  // The token for a cluster that has none. If empty, this node sets none.
-  std::string new_token{};
+  // The public key that is derived from this node's token. If empty, this node records none.
+  std::string cluster_key{};
   // Number of producers that a shard remembers. The same on all nodes of a cluster, for ever.
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
   // For every group. Node and group are mixed into the seed. Use a new seed at every start.

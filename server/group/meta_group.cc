@@ -150,7 +150,7 @@ MetaGroup::MetaGroup(Parts parts, Ports& ports, Router& router)
       identity_(parts.identity),
       data_groups_(std::move(parts.data_groups)),
       defaults_(parts.defaults),
-      new_token_(std::move(parts.new_token)),
+      cluster_key_(std::move(parts.cluster_key)),
       catalogue_changed_(std::move(parts.catalogue_changed)) {
   publish();
 }
@@ -264,7 +264,7 @@ void MetaGroup::when_current(std::int64_t deadline_monotonic_us, ReadWaiters::Ca
 
 void MetaGroup::publish() {
   router_.set_producers_end(state_->next_producer());
-  router_.learn_cluster_token(state_->token());
+  router_.set_token_state(state_->token_state(cluster_key_));
   router_.set_users(state_->users().table());
   auto table = state_->table();
   const auto before = router_.table();
@@ -424,7 +424,8 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
       .retention_ms = request.retention_ms.value_or(defaults_.retention_ms),
       .retention_bytes = request.retention_bytes.value_or(defaults_.retention_bytes),
       .pick = pick_id(),
-      .config = request.config};
+      .config = request.config,
+      .creator = request.creator};
   const bool exists = state_->table()->find(command.name) != nullptr;
   // Names that older versions allowed stay valid.
   if (const auto valid = check_new_stream_name(command.name);

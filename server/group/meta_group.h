@@ -53,6 +53,8 @@ struct CreateStreamRequest {
   bool internal = false;
   // Topic settings. They take precedence over the retention above.
   ConfigChanges config{};
+  // As in net::StreamRoute.
+  std::string creator{};
 };
 
 // Absent settings stay unchanged.
@@ -138,7 +140,7 @@ class MetaGroup final : public Group {
     // See Placer.
     std::int64_t replace_after_us = 0;
     // See GroupHostParts.
-    std::string new_token;
+    std::string cluster_key;
     // The sizes of the shards on this node.
     StreamSizes& sizes;
     // Called on the lane when the replica was halted because its log cannot be read.
@@ -222,6 +224,7 @@ class MetaGroup final : public Group {
 
   // Handles the last hellos again, and forgets those of nodes that are not members.
   void note_nodes_again();
+  // True if this node runs with a token that group 0 has not recorded: the first one, or a new one.
   [[nodiscard]] bool misses_token() const;
   // Tries again until all members understand the command.
   void set_missing_token(const Now& now);
@@ -274,7 +277,7 @@ class MetaGroup final : public Group {
   storage::NodeIdentity identity_;
   std::vector<GroupId> data_groups_;
   MetaDefaults defaults_;
-  const std::string new_token_;
+  const std::string cluster_key_;
   bool setting_token_ = false;
   // The last hello of each node. A new leader of group 0 records them in the catalogue.
   std::map<NodeId, net::NodeRoute> heard_;

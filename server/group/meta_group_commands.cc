@@ -258,13 +258,14 @@ void MetaGroup::note_nodes_again() {
 }
 
 bool MetaGroup::misses_token() const {
-  return state_->cluster() && state_->token().empty() && !new_token_.empty();
+  return state_->cluster() && !cluster_key_.empty() &&
+         state_->token_state(cluster_key_) == TokenState::kNew;
 }
 
 void MetaGroup::set_missing_token(const Now& now) {
   if (!misses_token() || setting_token_ || !replica_.admitting()) return;
   setting_token_ = true;
-  propose(encode_set_token(new_token_), now.monotonic_us + kOwnDeadlineUs,
+  propose(encode_set_token(cluster_key_), now.monotonic_us + kOwnDeadlineUs,
           [this](const std::expected<Done, Refusal>& /*outcome*/) { setting_token_ = false; });
 }
 

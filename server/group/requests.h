@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
@@ -25,6 +26,8 @@
 #include "storage/log/log.h"
 
 namespace lignum::server {
+
+class SearchStep;
 
 // What was appended to the data groups of this node since its process started. Any thread.
 //
@@ -44,6 +47,8 @@ struct ShardBounds {
   std::optional<TimeUs> before_start = std::nullopt;
   // Set if they are those of a sealed section.
   std::optional<net::Section> successor = std::nullopt;
+  // As in Shard.
+  TimeUs event_lead = 0;
 
   // The closed time of the shard, given that of its group.
   [[nodiscard]] TimeUs closed_time(TimeUs of_group) const {
@@ -93,6 +98,11 @@ struct AppendRequest {
   bool keeps_order = false;
   // Once this is true, the append is dropped if it is still queued. May be null.
   std::shared_ptr<const std::atomic<bool>> abandoned = {};
+  // Names the account. Accounts take turns in the queue; the appends of each keep their order.
+  std::string account{};
+  // The append waits until this monotonic time, because its user is above the write rate. These
+  // times do not decrease for one user, so the order of its appends is kept.
+  std::int64_t not_before_us = 0;
 };
 
 struct AppendOutcome {
@@ -114,7 +124,7 @@ struct ReadRequest {
   std::int64_t deadline_monotonic_us = 0;
   std::uint32_t level_mask = kLevelMaskAll;
   // Leaves out the batches that it does not want. May be null.
-  std::shared_ptr<storage::BatchJudge> judge = {};
+  std::shared_ptr<SearchStep> search = {};
   // Also replies once the group's closed time has reached this.
   std::optional<TimeUs> close;
   // The reply contains everything that was appended before the request, on any node. kTimeout if no
@@ -125,6 +135,9 @@ struct ReadRequest {
   bool bounds_only = false;
   // Once this is true, the read does not wait any more; see DataGroup::wake_reads(). May be null.
   std::shared_ptr<const std::atomic<bool>> called_off = {};
+  // Grown for the batches of the reply, on the group's lane. If memory is short, the reply has
+  // fewer batches, or is kOverloaded. May be null.
+  std::shared_ptr<net::Grant> memory = {};
 };
 
 struct ReadOutcome {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
@@ -21,6 +22,7 @@
 #include "raft/entry.h"
 #include "server/base/ports.h"
 #include "server/group/requests.h"
+#include "server/group/search_step.h"
 #include "server/replica/replica.h"
 #include "server/shard/shard_state.h"
 #include "storage/log/log.h"
@@ -65,6 +67,20 @@ std::unexpected<Refusal> other_history(const ShardBounds& bounds) {
               .bounds = bounds});
 }
 
+std::unexpected<Refusal> shutting_down() {
+  return refuse(Errc::kShuttingDown, "the node is shutting down");
+}
+
+storage::ShardReadOptions read_options(const ReadRequest& request, const ShardBounds& bounds) {
+  return {
+      .from = request.from,
+      .below = bounds.next,
+      .bytes_max = buggify(Buggify::kServerShortRead)
+                       ? 1
+                       : std::clamp<std::size_t>(request.bytes_max, 1, ShardReader::kReadBytesMax),
+      .level_mask = request.level_mask};
+}
+
 // For a read at or beyond the end of a sealed section.
 std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor) {
   if (from >= successor.first) return refuse(Errc::kNotLeader, "the shard has moved");
@@ -75,10 +91,26 @@ std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor)
       .readable_from = successor.first});
 }
 
+// The memory to reserve for a read from disk. The sizes of the batches are not known before.
+std::size_t expected_read_bytes(const storage::ShardReadOptions& options) {
+  constexpr std::size_t kRecordBytes = std::size_t{4} << 10;
+  const std::uint64_t records = options.below.value() - options.from.value();
+  return std::min(std::min(records, options.bytes_max) * kRecordBytes, options.bytes_max);
+}
+
+Error no_memory_for_read() {
+  return {Errc::kOverloaded,
+          "your share of this node's memory pool has no room for the reply; retry later, or raise "
+          "limits.memory"};
+}
+
 }  // namespace
 
 ShardBounds bounds_of(const Shard& shard) {
-  ShardBounds bounds{.start = shard.start, .next = shard.next, .successor = shard.successor};
+  ShardBounds bounds{.start = shard.start,
+                     .next = shard.next,
+                     .successor = shard.successor,
+                     .event_lead = shard.event_lead};
   if (shard.last_append != 0) bounds.last_append = shard.last_append;
   if (shard.before_first != 0 && shard.start == shard.first) {
     bounds.before_start = shard.before_first;
@@ -215,52 +247,81 @@ void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply) {
 
 void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                         Reply<ReadOutcome> reply) {
-  const storage::ShardReadOptions options{
-      .from = request.from,
-      .below = bounds.next,
-      .bytes_max = buggify(Buggify::kServerShortRead)
-                       ? 1
-                       : std::clamp<std::size_t>(request.bytes_max, 1, kReadBytesMax),
-      .level_mask = request.level_mask};
-  std::move_only_function<Fetched()> work;
-  if (request.judge) {
-    // Never on the lane: a judge has to decompress the records.
-    work = [search = replica_.log().search_shard(request.shard, options, request.judge)]() mutable {
-      storage::SearchResult found = search();
-      return Fetched{.entries = std::move(found.wanted), .last = found.last};
-    };
-  } else {
-    std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
-    if (plan->in_memory()) {
-      return finish(request, bounds, run(*plan, request, bounds.next), std::move(reply));
+  if (request.search) return search(request, bounds, std::move(reply));
+  storage::ShardReadOptions options = read_options(request, bounds);
+  std::size_t reserved = 0;
+  std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
+  if (plan->in_memory()) {
+    return finish(request, bounds, run(*plan, request, bounds.next), std::move(reply));
+  }
+  if (request.memory) {
+    const std::size_t expected = expected_read_bytes(options);
+    reserved = request.memory->grow_up_to(expected);
+    if (reserved == 0) return reply(refuse(no_memory_for_read()));
+    if (reserved < expected) {
+      options.bytes_max = reserved;
+      plan = replica_.log().read_shard(request.shard, options);
     }
-    work = [plan = std::move(plan), request, below = bounds.next] {
-      return run(*plan, request, below);
-    };
   }
   auto fetched = std::make_shared<Fetched>();
   ports_.run(
       Pool::kRead,
-      [work = std::move(work), fetched]() mutable -> Result<void> {
-        *fetched = work();
+      [plan = std::move(plan), request, below = bounds.next, fetched]() -> Result<void> {
+        *fetched = run(*plan, request, below);
         return {};
       },
-      [this, alive = lifetime_.flag(), request, bounds, fetched,
+      [this, alive = lifetime_.flag(), request, bounds, fetched, reserved,
        reply = std::move(reply)](const Result<void>& outcome) mutable {
-        if (!outcome) {
-          reply(refuse(outcome.error()));
-        } else if (!*alive) {
-          reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
-        } else if (request.judge && !fetched->last) {
-          // Something is missing or cannot be read. A plain read finds out what.
-          ReadRequest plain = request;
-          plain.judge = nullptr;
-          if (stopping_) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
-          read(plain, std::move(reply));
-        } else {
-          finish(request, bounds, std::move(*fetched), std::move(reply));
-        }
+        fetched->reserved = reserved;
+        if (!outcome) return reply(refuse(outcome.error()));
+        if (!*alive) return reply(shutting_down());
+        finish(request, bounds, std::move(*fetched), std::move(reply));
       });
+}
+
+void ShardReader::search(const ReadRequest& request, const ShardBounds& bounds,
+                         Reply<ReadOutcome> reply) {
+  if (stopping_) return reply(shutting_down());
+  const std::uint64_t ticket = next_search_ticket_++;
+  const bool admitted =
+      request.search->admit([this, &ports = ports_, alive = lifetime_.flag(), ticket] {
+        ports.post([this, alive, ticket] {
+          if (*alive) resume_search(ticket);
+        });
+      });
+  if (!admitted) {
+    queued_searches_.emplace(ticket, Parked{.request = request, .reply = std::move(reply)});
+    return;
+  }
+  auto found = std::make_shared<storage::SearchResult>();
+  ports_.run(
+      Pool::kSearch,
+      [plan = replica_.log().search_shard(request.shard, read_options(request, bounds),
+                                          request.search),
+       step = request.search, found]() mutable -> Result<void> {
+        TRY_ASSIGN(result, step->run(plan));
+        *found = std::move(result);
+        return {};
+      },
+      [this, alive = lifetime_.flag(), request, bounds, found,
+       reply = std::move(reply)](const Result<void>& outcome) mutable {
+        if (!outcome) return reply(refuse(outcome.error()));
+        if (!*alive || (stopping_ && !found->last)) return reply(shutting_down());
+        if (found->last) {
+          return finish(request, bounds, {.entries = std::move(found->wanted), .last = found->last},
+                        std::move(reply));
+        }
+        // Something is missing or cannot be read. A plain read finds out what.
+        ReadRequest plain = request;
+        plain.search = nullptr;
+        read(plain, std::move(reply));
+      });
+}
+
+void ShardReader::resume_search(std::uint64_t ticket) {
+  auto queued = queued_searches_.extract(ticket);
+  // The shard may have changed meanwhile.
+  if (queued) read(queued.mapped().request, std::move(queued.mapped().reply));
 }
 
 ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest& request,
@@ -288,6 +349,24 @@ void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetc
   if (entries.empty()) fetched.entries = std::unexpected(fetched.trouble->error);
 }
 
+Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
+  std::vector<Entry>& entries = *fetched.entries;
+  if (!request.memory) return {};
+  std::size_t needed = 0;
+  for (const Entry& entry : entries) needed += entry.payload.size();
+  std::size_t paid = fetched.reserved;
+  if (needed > paid) paid += request.memory->grow_up_to(needed - paid);
+  const bool fits = needed <= paid;
+  // A search is never cut, because its judge may have counted all batches.
+  while (needed > paid || (!fits && request.search && !entries.empty())) {
+    needed -= entries.back().payload.size();
+    entries.pop_back();
+  }
+  request.memory->shrink(paid - needed);
+  if (!fits && entries.empty()) return std::unexpected(no_memory_for_read());
+  return {};
+}
+
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
   if (fetched.has_hole && replica_.mended()) {
@@ -310,6 +389,7 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
     reply(refuse(Errc::kUnavailable, "the shard was dropped"));
     return;
   }
+  if (auto charged = charge(request, fetched); !charged) return reply(refuse(charged.error()));
   // A plan returns at least one entry where one matches: none means that the mask left out all, as
   // far as the watermark was when it was made.
   ReadOutcome outcome{.batches = std::move(*fetched.entries),
@@ -323,7 +403,7 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
     outcome.batches.erase(outcome.batches.begin() + kReadBatchesMax, outcome.batches.end());
   }
   const bool jumps = mutant(Mutant::kFilteredReadEndsTooFar) &&
-                     (request.level_mask != kLevelMaskAll || request.judge);
+                     (request.level_mask != kLevelMaskAll || request.search);
   // A plain read has dealt with everything up to its last batch.
   if (!fetched.last && !outcome.batches.empty()) {
     const EntryHeader& last = outcome.batches.back().header;
@@ -442,6 +522,7 @@ void ShardReader::try_mark(const Now& now) {
 
 void ShardReader::stop() {
   stopping_ = true;
+  for (auto& [ticket, queued] : std::exchange(queued_searches_, {})) queued.reply(shutting_down());
   for (const ShardKey shard : parked_shards()) wake(shard);
 }
 

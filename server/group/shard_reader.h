@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <unordered_map>
@@ -83,7 +84,7 @@ class ShardReader {
   void on_restored();
   // Replies to parked reads whose deadline has passed. Returns when to call it next.
   std::optional<std::int64_t> on_timer(const Now& now);
-  // Replies to all parked reads.
+  // Replies to all parked reads and waiting searches.
   void stop();
   [[nodiscard]] std::size_t parked() const { return parked_count_; }
 
@@ -99,6 +100,10 @@ class ShardReader {
   [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
   void park(const ReadRequest& request, Reply<ReadOutcome> reply);
   void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  // Like fetch(), for a request with a search. It first waits for a slot in the search pool.
+  void search(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  // The search with this key in queued_searches_ has got its slot.
+  void resume_search(std::uint64_t ticket);
   // The result of a read or a search.
   struct Fetched {
     Result<std::vector<Entry>> entries;
@@ -107,6 +112,8 @@ class ShardReader {
     bool has_hole = false;
     // Only of a search: the last batch that it has dealt with.
     std::optional<storage::SearchResult::Last> last;
+    // What the request's grant was grown by before the read.
+    std::size_t reserved = 0;
   };
   // Runs the plan, and looks for missing entries. May be called on any thread.
   [[nodiscard]] static Fetched run(storage::ReadPlan& plan, const ReadRequest& request,
@@ -114,6 +121,9 @@ class ShardReader {
   // `planned` are the bounds with which the read was planned.
   void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
               Reply<ReadOutcome> reply);
+  // Makes the request's grant cover the fetched batches, of which `fetched.reserved` bytes are
+  // paid. Drops the last batches of a plain read if necessary. kOverloaded if none is left.
+  [[nodiscard]] static Result<void> charge(const ReadRequest& request, Fetched& fetched);
   // If an entry is missing in the result, removes the entries after the gap.
   static void check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched);
   // In ascending order, so that the order of replies does not depend on hashing.
@@ -128,6 +138,9 @@ class ShardReader {
   BoundsOf bounds_of_;
   std::unordered_map<ShardKey, std::vector<Parked>> parked_;
   std::size_t parked_count_ = 0;
+  // Searches that wait for the search pool. The limits of the connections bound their number.
+  std::map<std::uint64_t, Parked> queued_searches_;
+  std::uint64_t next_search_ticket_ = 0;
   // Lower bounds for all parked reads. Recomputed when reached.
   std::int64_t earliest_deadline_ = 0;
   std::optional<TimeUs> lowest_close_;

@@ -11,7 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <iterator>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -25,11 +25,14 @@
 #include "net/intake/record_intake.h"
 #include "net/proto/client.pb.h"
 #include "net/records/level_words.h"
+#include "net/records/text_line.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/append_run.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/formats/sent_record.h"
 #include "server/http/http_door.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
@@ -73,8 +76,7 @@ std::size_t value_length(std::string_view text) {
 
 }  // namespace
 
-std::optional<std::vector<std::string_view>> json_items(std::string_view text) {
-  std::vector<std::string_view> items;
+bool visit_json_items(std::string_view text, const std::function<bool(std::string_view)>& visit) {
   skip(text, kSpace);
   const bool array = text.starts_with('[');
   if (array) text.remove_prefix(1);
@@ -82,15 +84,13 @@ std::optional<std::vector<std::string_view>> json_items(std::string_view text) {
     skip(text, array ? " \t\r\n," : kSpace);
     if (text.empty() || text.front() == ']') break;
     const std::size_t length = value_length(text);
-    if (length == 0) return std::nullopt;
-    items.push_back(text.substr(0, length));
+    if (length == 0 || !visit(text.substr(0, length))) return false;
     text.remove_prefix(length);
   }
-  if (array != text.starts_with(']')) return std::nullopt;
+  if (array != text.starts_with(']')) return false;
   if (array) text.remove_prefix(1);
   skip(text, kSpace);
-  if (!text.empty()) return std::nullopt;
-  return items;
+  return text.empty();
 }
 
 namespace {
@@ -139,8 +139,38 @@ Result<intake::InputOptions> input_options(const Request& request) {
   return options;
 }
 
-Result<void> read_lines(std::string_view body, const intake::InputOptions& options,
-                        std::vector<Record>& records) {
+// Collects the records of a body, and charges their memory.
+class BodyRecords {
+ public:
+  // Both outlive this object.
+  BodyRecords(const intake::InputOptions& options, net::MemoryMeter& memory)
+      : raw_(options.raw), intake_(options, writer_name()), charge_(memory) {}
+
+  Result<void> add(const intake::Item& item) {
+    // A raw item is not parsed, but copied and cut into parts.
+    TRY(charge_.meter().scratch(raw_ ? 2 * item.text.size() : records::parser_bytes(item.text)));
+    TRY_ASSIGN(taken, intake_.take(item));
+    for (Record& record : taken.records) {
+      TRY(charge_.add(memory_of(record)));
+      records_.push_back(std::move(record));
+    }
+    return {};
+  }
+
+  // The records stay charged until the request ends.
+  std::vector<Record> take() && {
+    charge_.keep();
+    return std::move(records_);
+  }
+
+ private:
+  const bool raw_;
+  intake::RecordIntake intake_;
+  net::MemoryCharge charge_;
+  std::vector<Record> records_;
+};
+
+Result<void> read_lines(std::string_view body, intake::InputFormat format, BodyRecords& records) {
   intake::ItemReader reader(
       [&body](char* buffer, std::size_t bytes) -> Result<std::size_t> {
         const std::size_t count = std::min(bytes, body.size());
@@ -148,13 +178,11 @@ Result<void> read_lines(std::string_view body, const intake::InputOptions& optio
         body.remove_prefix(count);
         return count;
       },
-      {.format = options.format});
-  intake::RecordIntake intake(options, writer_name());
+      {.format = format});
   while (true) {
     TRY_ASSIGN(item, reader.next());
     if (!item) return {};
-    TRY_ASSIGN(taken, intake.take(*item));
-    std::ranges::move(taken.records, std::back_inserter(records));
+    TRY(records.add(*item));
   }
 }
 
@@ -180,27 +208,29 @@ Result<BodyForm> form_of(std::string_view media) {
 }
 
 // The records of a body, in their order.
-Result<std::vector<Record>> read_body(const std::string& body, std::string_view type,
-                                      intake::InputOptions options) {
-  std::vector<Record> records;
-  TRY_ASSIGN(form, form_of(type));
+Result<std::vector<Record>> read_body(const Request& request, intake::InputOptions options,
+                                      net::MemoryMeter& memory) {
+  Content content(memory);
+  TRY_ASSIGN(body, content.decode(request, HttpDoor::kBodyBytesMax));
+  TRY_ASSIGN(form, form_of(request.media_type()));
+  if (form == BodyForm::kOneRecord) options.raw = true;
+  if (form == BodyForm::kJson || form == BodyForm::kJsonLines) {
+    options.format = intake::InputFormat::kJson;
+  }
+  BodyRecords records(options, memory);
   if (form == BodyForm::kOneRecord) {
-    options.raw = true;
-    intake::RecordIntake intake(options, writer_name());
-    TRY_ASSIGN(taken, intake.take({.text = body}));
-    return std::move(taken.records);
+    TRY(records.add({.text = body}));
+  } else if (form == BodyForm::kJson && visit_json_items(body, [](auto) { return true; })) {
+    Result<void> added;
+    visit_json_items(body, [&](std::string_view item) {
+      added = records.add({.text = item});
+      return added.has_value();
+    });
+    TRY(added);
+  } else {
+    TRY(read_lines(body, options.format, records));
   }
-  if (form != BodyForm::kText) options.format = intake::InputFormat::kJson;
-  if (const auto items = form == BodyForm::kJson ? json_items(body) : std::nullopt) {
-    intake::RecordIntake intake(options, writer_name());
-    for (const std::string_view item : *items) {
-      TRY_ASSIGN(taken, intake.take({.text = item}));
-      std::ranges::move(taken.records, std::back_inserter(records));
-    }
-    return records;
-  }
-  TRY(read_lines(body, options, records));
-  return records;
+  return std::move(records).take();
 }
 
 json::object position(ShardNumber shard, Offset offset, std::uint64_t records) {
@@ -240,24 +270,24 @@ Result<std::optional<OnceMark>> mark_of(const Request& request) {
 }  // namespace
 
 Replied append_records(const Backend& backend, Exchange& exchange) {
-  Request& request = exchange.request();
+  const Request& request = exchange.request();
   const std::string stream = request.path.at(2);
   TRY_ASSIGN(options, input_options(request));
   TRY_ASSIGN(mark, mark_of(request));
   TRY_ASSIGN(create, request.flag("create", true));
-  TRY_ASSIGN(body, take_content(request, HttpDoor::kBodyBytesMax));
   TRY_ASSIGN(tenant, writing_tenant(request));
   // Records that are cut into parts need room for this field.
   if (tenant) options.fields.push_back({.name = std::string(kTenantField), .value = *tenant});
-  TRY_ASSIGN(records, read_body(body, request.media_type(), std::move(options)));
+  TRY_ASSIGN(records,
+             backend.parse_body([&] { return read_body(request, options, backend.memory); }));
   for (Record& record : records) {
     if (tenant) set_tenant(*tenant, record);
   }
   TRY(backend.streams.find(stream, create, backend.client));
   if (records.empty()) return acknowledged(0, {}, false);
   std::uint64_t bytes = 0;
-  for (const Record& record : records) bytes += bytes_of(record);
-  backend.charge_write(bytes);
+  for (const Record& record : records) bytes += quota_bytes_of(record);
+  if (auto refusal = backend.admit_write(bytes)) return refusal;
   if (mark) {
     TRY_ASSIGN(ack, append_once(backend.client, stream, *mark, records));
     return acknowledged(records.size(), {position(ack.shard, ack.offset, records.size())},

@@ -1,13 +1,13 @@
 #pragma once
 
-#include <optional>
+#include <functional>
 #include <string_view>
-#include <vector>
 
 namespace lignum::server::http {
 
-// Cuts JSON text into its values: the elements of one array, or values one after the other. Nothing
-// if a value does not end, or if there is anything else; the values themselves are not checked.
-[[nodiscard]] std::optional<std::vector<std::string_view>> json_items(std::string_view text);
+// Passes the values of JSON text to `visit`: the elements of one array, or values one after the
+// other. Returns false if a value does not end, if there is anything else, or as soon as `visit`
+// returns false. The values themselves are not checked.
+bool visit_json_items(std::string_view text, const std::function<bool(std::string_view)>& visit);
 
 }  // namespace lignum::server::http

@@ -131,6 +131,13 @@ std::size_t bytes_of(const Record& record) {
   return bytes;
 }
 
+std::size_t quota_bytes_of(const Record& record) {
+  // The least that the encoding adds. Empty records are not free.
+  constexpr std::size_t kFrameBytes = 7;
+  return kFrameBytes + (record.key ? record.key->size() : 0) + 2 * record.fields.size() +
+         bytes_of(record);
+}
+
 Result<void> add_record(BatchBuilder& batch, const Record& record) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const TimeMs wall = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();

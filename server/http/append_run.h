@@ -94,6 +94,8 @@ struct OnceAck {
 
 // The size of a record's message and fields.
 [[nodiscard]] std::size_t bytes_of(const Record& record);
+// What a record counts against a write rate: about its size in an uncompressed batch.
+[[nodiscard]] std::size_t quota_bytes_of(const Record& record);
 
 // Adds a record to a batch; one without a time happened now. Fails as BatchBuilder::add().
 [[nodiscard]] Result<void> add_record(BatchBuilder& batch, const Record& record);

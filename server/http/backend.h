@@ -16,10 +16,12 @@
 
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/http/exchange.h"
 #include "server/http/gate.h"
 #include "server/http/user_client.h"
 #include "server/process/access_log.h"
@@ -163,10 +165,30 @@ struct Backend {
   AccessLog& log;
   // HTTP connections.
   std::function<std::size_t()> connections;
-  // Counts the decoded records of this request against the user's write rate, as far as they are
-  // larger than its body, which is counted already. Call it once.
-  std::function<void(std::uint64_t bytes)> charge_write;
+  // Is charged for all that the request unpacks and collects.
+  net::MemoryMeter& memory;
+  // Called after `memory` has refused with kOverloaded, when all that can be freed is freed. Blocks
+  // until the grant has room for another attempt; kOverloaded if that takes too long.
+  std::function<Result<void>()> wait_for_memory;
+  // Counts the decoded records of this request against the user's write rate, and blocks until the
+  // rate allows them. Call it once, before the first append. Returns a reply if the request is
+  // refused instead.
+  std::function<std::optional<Reply>(std::uint64_t bytes)> admit_write;
   Rejections& rejections;
+
+  // Returns what `parse` returns: the records of the body. If their memory is not available now,
+  // it waits and parses again, so that a burst of writes is delayed and not refused.
+  template <class Parse>
+  [[nodiscard]] auto parse_body(const Parse& parse) const -> decltype(parse()) {
+    const std::size_t before = memory.used();
+    while (true) {
+      auto parsed = parse();
+      if (!parsed) memory.remove(memory.used() - before);
+      memory.trim();
+      if (parsed || parsed.error().code() != Errc::kOverloaded) return parsed;
+      TRY(wait_for_memory());
+    }
+  }
 
   // The state of this node.
   [[nodiscard]] wire::StatReply stat(const Caller& caller) const {

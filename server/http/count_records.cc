@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -19,6 +20,7 @@
 #include "net/reading/record_tally.h"
 #include "net/text/quantity_text.h"
 #include "net/text/time_zone.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
@@ -52,9 +54,10 @@ Result<CountBy> count_by(const Request& request) {
   const auto text = request.parameter("step");
   if (!text) return by;
   const auto step = parse_duration(*text);
-  if (!step || *step < std::chrono::milliseconds(1)) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("step: '{}' must be a duration such as 10s or 1m", *text));
+  if (!step || step->count() <= 0 || step->count() % 1000 != 0) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("step: '{}' must be a duration in whole milliseconds, such as 10s", *text));
   }
   if (by.interval > 0 || !by.second_field.empty() || (by.level && !by.field.empty()) ||
       !by.of.empty()) {
@@ -94,7 +97,8 @@ boost::json::object chart_json(const RecordTally& tally, const CountBy& by, bool
 
 // Returns false if the chart has not all records: it took too long, would have too many rows, or
 // some cannot be read.
-Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally) {
+Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally,
+                         net::MemoryCharge& charge) {
   const auto until = std::chrono::steady_clock::now() + kChartMax;
   std::set<TimeUs> times;
   bool whole = true;
@@ -109,6 +113,7 @@ Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally) {
       return !times.contains(start);
     });
     TRY(tally.add(counts));
+    TRY(charge.set(tally.bytes()));
     if (too_many > 0) break;
   }
   return false;
@@ -123,15 +128,20 @@ Replied count_records(const Backend& backend, Exchange& exchange) {
   auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
   if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
   const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
-  TRY_ASSIGN(wish, record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent));
+  TRY_ASSIGN(wish,
+             record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent, backend.memory));
   TRY_ASSIGN(by, count_by(request));
   TRY_ASSIGN(limit, request.number("limit"));
-  RecordTally tally(by, *std::move(zone));
+  // The reply takes several times the memory of the tally.
+  RecordTally tally(by, *std::move(zone),
+                    std::min(RecordTally::kBytesMax, backend.memory.limit() / 4));
+  net::MemoryCharge charge(backend.memory);
   wish.options.count = tally.request();
-  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish)));
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish), backend.memory));
   if (request.parameter("step")) {
-    TRY_ASSIGN(complete, count_chart(exchange, *tail, tally));
+    TRY_ASSIGN(complete, count_chart(exchange, *tail, tally, charge));
     tally.keep_most_frequent(limit.value_or(kChartValues));
+    TRY(charge.set(tally.bytes() + tally.output_bytes()));
     return Reply{.body = boost::json::serialize(chart_json(tally, by, complete)) + "\n"};
   }
   while (true) {
@@ -142,8 +152,10 @@ Replied count_records(const Backend& backend, Exchange& exchange) {
       return fail(Errc::kCorrupt, *text + "; 'logctl count --skip-gaps' counts the others");
     }
     TRY(tally.add(query::counts_in(tally.request(), item)));
+    TRY(charge.set(tally.bytes()));
   }
   if (limit) tally.keep_most_frequent(*limit);
+  TRY(charge.set(tally.bytes() + tally.output_bytes()));
   return Reply{.type = "application/x-ndjson", .body = tally.json()};
 }
 

@@ -3,17 +3,16 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <sys/poll.h>
-#include <sys/socket.h>
 
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <cerrno>
 #include <chrono>
 #include <cstddef>
 #include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "server/http/transport.h"
 #include "storage/format/utf8.h"
 
 namespace lignum::server::http {
@@ -129,35 +128,38 @@ Reply reply_to(const Error& error) {
 bool Exchange::send(std::string_view bytes, bool more) {
   int waited_ms = 0;
   while (!bytes.empty() && !broken_) {
-    const auto sent = ::send(socket_, bytes.data(), bytes.size(),
-                             MSG_NOSIGNAL | MSG_DONTWAIT | (more ? MSG_MORE : 0));
-    if (sent > 0) {
-      bytes.remove_prefix(static_cast<std::size_t>(sent));
+    const Transport::Transfer sent = transport_.write(bytes, more);
+    if (sent.status == Transport::Status::kOk) {
+      bytes.remove_prefix(sent.bytes);
       waited_ms = 0;
       continue;
     }
-    if (errno == EINTR) continue;
-    const bool full = errno == EAGAIN || errno == EWOULDBLOCK;
-    broken_ = !full || waited_ms >= patience_ms_ || stopping_.load();
+    broken_ =
+        sent.status == Transport::Status::kClosed || waited_ms >= kSilenceMaxMs || stopping_.load();
     if (broken_) break;
-    pollfd wait{.fd = socket_, .events = POLLOUT, .revents = 0};
+    pollfd wait{.fd = transport_.socket(), .events = POLLOUT, .revents = 0};
     if (::poll(&wait, 1, kLookEveryMs) == 0) waited_ms += kLookEveryMs;
   }
   return !broken_;
 }
 
-void Exchange::reply(const Reply& reply) {
-  begun_ = true;
+std::string Exchange::head_of(const Reply& reply) const {
+  const std::size_t bytes = reply.body.size() + reply.static_body.size();
   std::string head = fmt::format("HTTP/1.1 {} {}\r\n", reply.status, reason_of(reply.status));
   head += date_header();
-  if (!reply.body.empty()) head += fmt::format("Content-Type: {}\r\n", reply.type);
-  if (reply.status != 204) head += fmt::format("Content-Length: {}\r\n", reply.body.size());
+  if (bytes > 0) head += fmt::format("Content-Type: {}\r\n", reply.type);
+  if (reply.status != 204) head += fmt::format("Content-Length: {}\r\n", bytes);
   for (const auto& [name, value] : reply.headers) head += fmt::format("{}: {}\r\n", name, value);
   if (!terms_.keep_alive) head += "Connection: close\r\n";
-  head += "\r\n";
-  const bool has_body = !reply.body.empty() && request_.method != "HEAD";
-  send(head, has_body);
-  if (has_body) send(reply.body, false);
+  return head + "\r\n";
+}
+
+void Exchange::reply(const Reply& reply) {
+  begun_ = true;
+  const std::string_view body = reply.body.empty() ? reply.static_body : reply.body;
+  const bool has_body = !body.empty() && request_.method != "HEAD";
+  send(head_of(reply), has_body);
+  if (has_body) send(body, false);
   ended_ = true;
 }
 
@@ -185,15 +187,15 @@ void Exchange::end() {
   ended_ = true;
 }
 
-int Exchange::hand_over() {
+Transport& Exchange::hand_over() {
   begun_ = true;
   terms_.keep_alive = false;
-  return socket_;
+  return transport_;
 }
 
 bool Exchange::is_open() {
   if (broken_ || stopping_.load()) return false;
-  pollfd look{.fd = socket_, .events = POLLRDHUP, .revents = 0};
+  pollfd look{.fd = transport_.socket(), .events = POLLRDHUP, .revents = 0};
   if (::poll(&look, 1, 0) > 0 && (look.revents & (POLLRDHUP | POLLHUP | POLLERR)) != 0) {
     broken_ = true;
   }

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <fmt/format.h>
-
 #include <atomic>
 #include <cstddef>
 #include <memory>
@@ -11,9 +9,12 @@
 #include <vector>
 
 #include "net/tls/login.h"
+#include "net/tls/tls_engine.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
 #include "server/http/request.h"
+#include "server/http/transport.h"
 
 namespace lignum::server::http {
 
@@ -22,6 +23,8 @@ struct Reply {
   std::string type = "application/json";
   std::string body;
   std::vector<std::pair<std::string, std::string>> headers = {};
+  // In place of `body`, for text that lives as long as the program. It is never copied.
+  std::string_view static_body{};
 };
 
 // The reply for an error: a JSON object with its message, and the status that docs/http.md names.
@@ -44,11 +47,16 @@ class Exchange {
     bool keep_alive = true;
     // True if the server listens on this machine only.
     bool loopback = true;
+    // Null for plaintext. Outlives the exchange.
+    net::TlsEngine* tls = nullptr;
     Caller caller = {};
   };
   // `socket` is connected and does not block. `stopping` outlives the exchange.
   Exchange(int socket, Request request, const Terms& terms, const std::atomic<bool>& stopping)
-      : socket_(socket), request_(std::move(request)), terms_(terms), stopping_(stopping) {}
+      : transport_(socket, terms.tls),
+        request_(std::move(request)),
+        terms_(terms),
+        stopping_(stopping) {}
 
   [[nodiscard]] Request& request() { return request_; }
   [[nodiscard]] const Terms& terms() const { return terms_; }
@@ -58,9 +66,17 @@ class Exchange {
     terms_.caller.login = std::move(login);
   }
 
-  // How long a client may read nothing while a reply is sent; 0: nothing waits for it.
-  void set_patience(int milliseconds) { patience_ms_ = milliseconds; }
+  // The account that pays for this request. Set by Gate::admit(); its name is empty if the caller
+  // has to log in and has not.
+  [[nodiscard]] const net::Account& account() const { return account_; }
+  void set_account(net::Account account) { account_ = std::move(account); }
+  // The request's grant of the memory pool. When a handler runs, it is ready and covers the body
+  // as received. Handlers grow it for what they unpack and collect. It is released
+  // after the reply was sent.
+  [[nodiscard]] net::Grant& memory() { return memory_; }
 
+  // Returns the status line and the headers.
+  [[nodiscard]] std::string head_of(const Reply& reply) const;
   void reply(const Reply& reply);
   // Begins a reply whose length is not known. It ends with end().
   void begin(std::string_view type);
@@ -71,8 +87,8 @@ class Exchange {
   void abort() { broken_ = true; }
 
   // The connection is used for another protocol from now on, and serves no further request. Returns
-  // its descriptor, which stays valid as long as the exchange.
-  [[nodiscard]] int hand_over();
+  // its transport, which stays valid as long as the exchange.
+  [[nodiscard]] Transport& hand_over();
 
   [[nodiscard]] bool is_stopping() const { return stopping_.load(); }
   // False if nobody waits for the reply any more.
@@ -84,40 +100,16 @@ class Exchange {
  private:
   bool send(std::string_view bytes, bool more);
 
-  const int socket_;
+  Transport transport_;
+  net::Account account_;
+  // Declared before the request, so that it is released after the body is freed.
+  net::Grant memory_;
   Request request_;
   Terms terms_;
   const std::atomic<bool>& stopping_;
-  int patience_ms_ = kSilenceMaxMs;
   bool begun_ = false;
   bool ended_ = false;
   bool broken_ = false;
-};
-
-// Exists while a reader follows streams. Each takes a thread, and other requests need some, too.
-class Follower {
- public:
-  static constexpr int kMax = 128;
-
-  Follower() : number_(++count()) {}
-  ~Follower() { --count(); }
-  Follower(const Follower&) = delete;
-  Follower& operator=(const Follower&) = delete;
-
-  // kOverloaded if there are too many.
-  [[nodiscard]] Result<void> check() const {
-    if (number_ <= kMax) return {};
-    return fail(
-        Errc::kOverloaded,
-        fmt::format("{} readers follow streams of this node already; use another node", kMax));
-  }
-
- private:
-  static std::atomic<int>& count() {
-    static std::atomic<int> followers = 0;
-    return followers;
-  }
-  const int number_;
 };
 
 }  // namespace lignum::server::http

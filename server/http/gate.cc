@@ -21,6 +21,9 @@
 #include <vector>
 
 #include "net/tls/login.h"
+#include "net/wire/budget.h"
+#include "net/wire/login_slots.h"
+#include "net/wire/moment.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/access_table.h"
@@ -62,6 +65,12 @@ Result<void> check_proxy(const Request& request) {
               "a proxy has sent this request, and this cluster has no users yet: everybody could "
               "do everything. Add a user first: logctl --token-file DATA-DIRECTORY/token users add "
               "NAME --admin");
+}
+
+bool asks_for_status(const Request& request) {
+  using Path = std::vector<std::string>;
+  return request.path == Path{"metrics"} || request.path == Path{"readyz"} ||
+         request.path == Path{"v1", "cluster"};
 }
 
 bool has_body(const Request& request) {
@@ -113,7 +122,32 @@ Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorizatio
                     std::string_view(text).substr(colon + 1));
 }
 
-Result<void> Gate::admit(Exchange& exchange, Right right, Rules rules) const {
+Result<void> Gate::admit(Exchange& exchange, Right right) const {
+  Result<void> admitted = check_head(exchange, right);
+  const Caller& caller = exchange.caller();
+  // The first test covers a change of the users since the check.
+  const bool has_account = (admitted && right != Right::kNothing) || !requires_login() ||
+                           acting_user(*node_.router.users(), caller) != nullptr;
+  using Direction = net::Account::Direction;
+  exchange.set_account(
+      {.name = has_account ? account_name(node_.router, caller) : "",
+       .direction = right == Right::kWrite ? Direction::kWrite : Direction::kRead});
+  return admitted;
+}
+
+void Gate::confirm(const Caller& caller, Error refusal, Decided confirmed) const {
+  // Shorter than the login deadline, so that the client still gets the reply.
+  constexpr std::int64_t kWithinUs = net::kLoginDeadline - net::kSecond;
+  confirm_refusal(
+      node_.router, caller, std::move(refusal), node_.router.now().monotonic_us + kWithinUs,
+      [] { return Result<void>(); }, std::move(confirmed));
+}
+
+bool Gate::requires_login() const {
+  return !check_access(*node_.router.users(), node_.access, Caller(), Right::kLogin, {});
+}
+
+Result<void> Gate::check_head(Exchange& exchange, Right right) const {
   const Request& request = exchange.request();
   auto login = login_of(request.header("authorization"));
   if (login) exchange.set_login(*login);
@@ -121,21 +155,22 @@ Result<void> Gate::admit(Exchange& exchange, Right right, Rules rules) const {
   const bool is_public = right == Right::kNothing && !has_body(request);
   if (!is_public) {
     if (!login) return std::unexpected(login.error());
-    const Need need{.right =
-                        right == Right::kWrite ? Right::kLogin : std::max(right, Right::kLogin)};
+    const Need need{.right = Right::kLogin, .status_only = asks_for_status(request)};
     // First, because a node that has just started learns here that there are users.
-    TRY(check(exchange.caller(), need, rules));
+    TRY(check(exchange.caller(), need, Rules::kKnown));
   }
   const auto users = node_.router.users();
   if (!is_public && users->empty() && !node_.access.insecure) TRY(check_proxy(request));
   // A browser keeps logins by host name, so a rebinding page has none.
   const bool serves_anybody = users->empty() || node_.access.insecure;
-  if (serves_anybody && exchange.terms().loopback &&
+  // Load balancers send probes under any name, and neither a probe nor the page has data.
+  if (serves_anybody && (!is_public || exchange.terms().loopback) &&
       acting_user(*users, exchange.caller()) == nullptr) {
     TRY(check_host(request));
   }
-  // Before the body is read: it takes memory, and many times that once it is unpacked.
-  return right == Right::kWrite ? check_writer(request, exchange.caller(), rules) : Result<void>();
+  // Before the request takes memory for its body, or the thread of a live tail.
+  if (right == Right::kWrite) return check_writer(request, exchange.caller());
+  return right == Right::kRead ? check_any_stream(exchange.caller(), right) : Result<void>();
 }
 
 Result<void> Gate::check_host(const Request& request) const {
@@ -144,34 +179,41 @@ Result<void> Gate::check_host(const Request& request) const {
   const bool is_address =
       name.starts_with('[') || name.find_first_not_of("0123456789.") == std::string::npos;
   if (is_address) return {};
-  const std::string known = "localhost,*.localhost," + host_names_;
-  for (const auto part : known | std::views::split(',')) {
-    const std::string pattern(part.begin(), part.end());
-    if (::fnmatch(pattern.c_str(), name.c_str(), FNM_CASEFOLD) == 0) return {};
+  const auto matches = [&name](const std::string& pattern) {
+    return ::fnmatch(pattern.c_str(), name.c_str(), FNM_CASEFOLD) == 0;
+  };
+  if (matches("localhost") || matches("*.localhost") || std::ranges::any_of(host_names_, matches)) {
+    return {};
   }
+  constexpr std::size_t kHostNameMax = 253;
   return fail(Errc::kPermissionDenied,
-              fmt::format("this node serves clients without a login only as localhost, not as {}; "
-                          "add a user and log in, or add the name to the setting tls.names",
-                          name));
+              fmt::format("this node serves clients without a login only under its own names, not "
+                          "as {}; add a user and log in, or add the name to the setting tls.names",
+                          name.substr(0, kHostNameMax)));
 }
 
-Result<void> Gate::check_writer(const Request& request, const Caller& caller, Rules rules) const {
+Result<void> Gate::check_writer(const Request& request, const Caller& caller) const {
   constexpr std::size_t kNameAt = 2;
   const bool names_stream = request.path.size() > kNameAt + 1 && request.path[1] == "streams";
   if (names_stream) {
-    return check(caller, {.right = Right::kWrite, .name = request.path[kNameAt]}, rules);
+    return check(caller, {.right = Right::kWrite, .name = request.path[kNameAt]}, Rules::kKnown);
   }
   // The body names the streams.
+  return check_any_stream(caller, Right::kWrite);
+}
+
+Result<void> Gate::check_any_stream(const Caller& caller, Right right) const {
   const auto users = node_.router.users();
   const User* const user = acting_user(*users, caller);
-  const auto writes = [](const Rule& rule) {
-    return rule.right == Right::kWrite || rule.right == Right::kAdmin;
+  const auto grants = [right](const Rule& rule) {
+    return rule.right == right || rule.right == Right::kAdmin;
   };
-  if (user == nullptr || std::ranges::any_of(user->rules, writes)) return {};
-  return fail(Errc::kPermissionDenied,
-              fmt::format("user '{0}' may not write to any stream; an administrator can allow it "
-                          "with: logctl users set {0} --write NAME",
-                          user->name));
+  if (user == nullptr || std::ranges::any_of(user->rules, grants)) return {};
+  return fail(
+      Errc::kPermissionDenied,
+      fmt::format("user '{0}' may not {1} any stream; an administrator can allow it "
+                  "with: logctl users set {0} --{2} NAME",
+                  user->name, right == Right::kWrite ? "write to" : "read", right_name(right)));
 }
 
 Result<void> Gate::check(const Caller& caller, const Need& need, Rules rules) const {

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "net/tls/login.h"
 #include "raft/base/error.h"
@@ -31,28 +32,36 @@ enum class Rules : std::uint8_t {
 // Decides who is let in, and what they may do (docs/design/0017-access.md). Any thread may use it.
 class Gate {
  public:
-  // The node outlives it. `host_names` has the form of the setting tls.names: the names besides
-  // localhost under which clients without a login may reach a loopback address.
-  explicit Gate(const ServiceContext& node, std::string host_names = {})
+  // The node outlives it. `host_names` are the names, or patterns with '*', besides localhost
+  // under which clients without a login may reach it.
+  explicit Gate(const ServiceContext& node, std::vector<std::string> host_names = {})
       : node_(node), host_names_(std::move(host_names)) {}
 
-  // Whether a request may be served, judged by its head. `right` is what its address needs. Sets
-  // the login of the caller.
-  [[nodiscard]] Result<void> admit(Exchange& exchange, Right right, Rules rules) const;
+  // Decides from its head whether a request may be served, with the rules that this node knows.
+  // `right` is what its address needs. Sets the login of the caller, and, also for a refused
+  // request, the account: the user of a verified key, or the address if no login is required.
+  [[nodiscard]] Result<void> admit(Exchange& exchange, Right right) const;
+  // Brings this node's rules up to date after admit() has returned `refusal`. If `confirmed` gets
+  // no error, admit() decides again. It is called once, on any thread. Never blocks.
+  void confirm(const Caller& caller, Error refusal, Decided confirmed) const;
+  // False if clients without a login are served.
+  [[nodiscard]] bool requires_login() const;
   // Whether the caller has what it needs.
   [[nodiscard]] Result<void> check(const Caller& caller, const Need& need, Rules rules) const;
   // As whom the node asks for the caller (Request.acts_for): kAnybody without a valid login.
   [[nodiscard]] std::string user_of(const Caller& caller) const;
 
  private:
-  // Rejects DNS rebinding: a web page can make its own host name resolve to 127.0.0.1.
+  // Rejects DNS rebinding: a web page can make its own host name resolve to this node.
   [[nodiscard]] Result<void> check_host(const Request& request) const;
+  [[nodiscard]] Result<void> check_head(Exchange& exchange, Right right) const;
   // Whether the caller may append what the request will bring.
-  [[nodiscard]] Result<void> check_writer(const Request& request, const Caller& caller,
-                                          Rules rules) const;
+  [[nodiscard]] Result<void> check_writer(const Request& request, const Caller& caller) const;
+  // Whether the caller has `right`, kRead or kWrite, for at least one stream.
+  [[nodiscard]] Result<void> check_any_stream(const Caller& caller, Right right) const;
 
   const ServiceContext& node_;
-  const std::string host_names_;
+  const std::vector<std::string> host_names_;
 };
 
 // Takes the login from the header Authorization: "Basic" with name and key, or "Bearer KEY". Null

@@ -1,52 +1,46 @@
 #include "server/http/http_door.h"
 
 #include <fmt/format.h>
-#include <sys/socket.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/awaitable.hpp>
+#include <boost/asio/buffer.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
-#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/write.hpp>
-#include <boost/beast/core/flat_buffer.hpp>
-#include <boost/beast/core/tcp_stream.hpp>
+#include <boost/beast/core/string_type.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
-#include <boost/beast/http/read.hpp>
 #include <boost/beast/http/string_body.hpp>
 #include <boost/system/error_code.hpp>
 #include <cctype>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <exception>
-#include <map>
+#include <expected>
+#include <iterator>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
-#include <tuple>
 #include <utility>
 
-#include "net/tls/login.h"
-#include "net/tls/tls_engine.h"
 #include "net/tls/tls_server.h"
+#include "net/wire/budget.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
+#include "server/http/connection.h"
 #include "server/http/exchange.h"
-#include "server/http/gate.h"
 #include "server/http/request.h"
-#include "server/http/tls_relay.h"
+#include "server/http/transport.h"
 #include "server/http/workers.h"
 #include "server/settings/options.h"
 
@@ -58,15 +52,26 @@ namespace asio = boost::asio;
 namespace beast = boost::beast;
 using Parser = beast::http::request_parser<beast::http::string_body>;
 using boost::asio::ip::tcp;
+using Clock = Connection::Clock;
 
 // How long a connection may be silent before its first request, between requests and within one.
 constexpr std::chrono::seconds kFirstRequestMax{10};
 constexpr std::chrono::seconds kIdleMax{75};
 constexpr std::chrono::seconds kSilenceMax{30};
-constexpr std::size_t kSmallBodyBytes = 4096;
+// Live tails seldom end, so one waits only long enough to replace its predecessor.
+constexpr std::chrono::seconds kFollowWaitMax{1};
+// How often a waiting request checks that its client is still there.
+constexpr std::chrono::seconds kCheckClientEvery{1};
+// Longer than Application::confirm() takes, unless a lane hangs.
+constexpr std::chrono::seconds kConfirmMax{10};
 constexpr std::size_t kCallerNameMax = 100;
-// Logins that this node does not know, and asks group 0 about at the same time.
-constexpr std::size_t kConfirmingMax = 32;
+// A head is read in small pieces, so that little of the body arrives before it has memory.
+constexpr std::size_t kHeadPieceBytes = 2048;
+// The memory of a parsed header, parameter or path segment, besides its text.
+constexpr std::size_t kFieldBytes = 128;
+// A chunked body has no announced size. It waits for this part of the memory pool (2 MiB by
+// default), returns what it does not need, and takes more without waiting.
+constexpr std::size_t kChunkedBodiesPerPool = 128;
 // A refused client has so long to read why.
 constexpr std::chrono::seconds kLinger{1};
 
@@ -87,13 +92,6 @@ std::string authority_of(std::string_view text) {
   }
   if (text.ends_with(":443") || text.ends_with(":80")) text = text.substr(0, text.rfind(':'));
   return lower(text);
-}
-
-// The client sent something that is not HTTP, and did not just end the connection.
-bool is_malformed(const boost::system::error_code& code) {
-  using beast::http::error;
-  return code.category() == make_error_code(error::end_of_stream).category() &&
-         code != error::end_of_stream && code != error::partial_message;
 }
 
 // Any web page can have a browser send requests to this machine, with the login that the browser
@@ -120,30 +118,377 @@ Result<void> check_origin(const Request& request) {
                           origin));
 }
 
+Caller caller_of(const tcp::socket& socket) {
+  boost::system::error_code error;
+  const tcp::endpoint peer = socket.remote_endpoint(error);
+  if (error) return {};
+  return {.address = fmt::format("{}:{}", peer.address().to_string(), peer.port()),
+          .local = peer.address().is_loopback() ||
+                   peer.address() == socket.local_endpoint(error).address()};
+}
+
+// Passes `input` to the parser, and erases what it has consumed.
+Result<void> parse(Parser& parser, std::string& input) {
+  if (input.empty()) return {};
+  boost::system::error_code error;
+  input.erase(0, parser.put(asio::buffer(input), error));
+  if (!error || error == beast::http::error::need_more) return {};
+  if (error == beast::http::error::body_limit) {
+    return fail(Errc::kTooLarge, fmt::format("the body is larger than {} bytes; send it in parts",
+                                             HttpDoor::kBodyBytesMax));
+  }
+  return fail(Errc::kInvalidArgument, fmt::format("this is no valid HTTP: {}", error.message()));
+}
+
+// Moves the head from the parser to the request.
+Result<void> take_head(Parser& parser, Request& request) {
+  request.method = view_of(parser.get().method_string());
+  for (const auto& field : parser.get()) {
+    request.headers.emplace_back(lower(view_of(field.name_string())), view_of(field.value()));
+  }
+  parser.get().clear();
+  TRY(set_target(request, view_of(parser.get().target())));
+  return check_origin(request);
+}
+
+// Makes room for `more` bytes of a chunked body, whose capacity `memory` covers.
+Result<void> extend_body(std::string& body, std::size_t more, net::Grant& memory) {
+  const std::size_t needed = std::min(body.size() + more, HttpDoor::kBodyBytesMax);
+  if (needed <= body.capacity()) return {};
+  const std::size_t capacity = std::max(2 * body.capacity(), needed);
+  // Both buffers exist while the bytes are copied.
+  const std::size_t peak = body.capacity() + capacity;
+  if (peak > memory.units()) TRY(memory.grow(peak - memory.units()));
+  body.reserve(capacity);
+  return {};
+}
+
+std::unexpected<Error> connection_lost() {
+  return fail(Errc::kCancelled, "the connection is closed");
+}
+
+// What the connections of a server share.
+struct ServerState {
+  const HttpDoorOptions options;
+  const net::Budgets budgets;
+  Application& application;
+  const bool loopback = is_loopback(options.host);
+  std::shared_ptr<TaskQueue> tasks{};
+  std::atomic<bool> stopping = false;
+  std::atomic<std::size_t> connections = 0;
+  Workers workers{budgets.workers.options().units + budgets.follows.options().units};
+};
+
+// Serves the requests of one connection, one after the other, on the I/O thread.
+class HttpSession {
+ public:
+  HttpSession(ServerState& server, std::shared_ptr<Connection> connection, Caller caller)
+      : server_(server), connection_(std::move(connection)), caller_(std::move(caller)) {
+    ++server_.connections;
+  }
+  ~HttpSession() { --server_.connections; }
+  HttpSession(const HttpSession&) = delete;
+  HttpSession& operator=(const HttpSession&) = delete;
+
+  static asio::awaitable<void> run(std::unique_ptr<HttpSession> self) {
+    Connection& connection = *self->connection_;
+    const std::string& address = self->caller_.address;
+    if (self->server_.application.requires_login() ||
+        !connection.charge_to(address.substr(0, address.rfind(':')))) {
+      connection.clear_account();
+    }
+    // True while the connection can serve another request.
+    Result<bool> open = co_await self->choose_protocol();
+    for (auto patience = kFirstRequestMax; open && *open; patience = kIdleMax) {
+      open = co_await self->serve_request(Clock::now() + patience);
+      self->parser_.reset();
+      self->exchange_.reset();
+    }
+    // An error leaves a part of the request unread, so the connection ends with the reply.
+    const bool refuses = !open && open.error().code() != Errc::kCancelled;
+    if (refuses) {
+      self->begin_exchange({.chunks = false, .keep_alive = false});
+      co_await self->send_reply(reply_to(open.error()));
+    }
+    co_await connection.close(refuses ? kLinger : std::chrono::seconds(0));
+  }
+
+ private:
+  // The first byte tells whether the client encrypts.
+  asio::awaitable<Result<bool>> choose_protocol() {
+    constexpr char kTlsHandshake = 0x16;
+    const HttpDoorOptions& options = server_.options;
+    if (options.tls == nullptr) co_return true;
+    const std::optional<char> first = co_await connection_->peek(Clock::now() + kFirstRequestMax);
+    if (!first) co_return false;
+    caller_.encrypted = *first == kTlsHandshake;
+    if (caller_.encrypted) connection_->start_tls(options.tls->accept());
+    if (caller_.encrypted || options.plain_text) co_return true;
+    co_return fail(Errc::kInvalidArgument,
+                   "this node takes only encrypted requests: write https://");
+  }
+
+  // Returns true if the connection can serve another request. The caller replies to an error.
+  asio::awaitable<Result<bool>> serve_request(Clock::time_point head_deadline) {
+    Result<void> step = co_await read_head(head_deadline);
+    if (!step) co_return std::unexpected(step.error());
+    begin_exchange({.chunks = parser_->get().version() >= 11, .keep_alive = parser_->keep_alive()});
+    step = take_head(*parser_, exchange_->request());
+    if (step) step = co_await admit();
+    const Result<void> assigned = assign_connection();
+    const Result<void> charged = charge_head();
+    if (!charged) co_return std::unexpected(charged.error());
+    // Probes are answered even if the account has no connection left.
+    std::optional<Reply> reply;
+    if (step) reply = server_.application.serve_inline(*exchange_);
+    if (reply && !parser_->is_done()) {
+      co_return fail(Errc::kInvalidArgument, "a request for this address must not have a body");
+    }
+    if (reply) co_return co_await send_reply(*std::move(reply));
+    if (!assigned) co_return std::unexpected(assigned.error());
+    if (step) step = co_await read_body_and_serve();
+    if (step) co_return exchange_->is_reusable();
+    const bool unread = parser_ && !parser_->is_done();
+    if (unread || step.error().code() == Errc::kCancelled) co_return std::unexpected(step.error());
+    co_return co_await send_reply(reply_to(step.error()));
+  }
+
+  asio::awaitable<Result<void>> read_head(Clock::time_point deadline) {
+    parser_ = std::make_unique<Parser>();
+    parser_->header_limit(HttpDoor::kHeaderBytesMax);
+    parser_->body_limit(HttpDoor::kBodyBytesMax);
+    std::string& input = connection_->input();
+    head_bytes_ = 0;
+    while (true) {
+      const std::size_t before = input.size();
+      Result<void> step = parse(*parser_, input);
+      head_bytes_ += before - input.size();
+      // Older versions of Beast apply their limit to each call.
+      if (step && head_bytes_ > HttpDoor::kHeaderBytesMax) {
+        step = fail(Errc::kInvalidArgument, "this is no valid HTTP: header limit exceeded");
+      }
+      if (!step || parser_->is_header_done()) co_return step;
+      step = charge_head();
+      if (!step) co_return step;
+      const bool received = co_await connection_->receive(kHeadPieceBytes, deadline);
+      if (!received) co_return connection_lost();
+    }
+  }
+
+  void begin_exchange(Exchange::Terms terms) {
+    terms.loopback = server_.loopback;
+    terms.tls = connection_->tls();
+    terms.caller = caller_;
+    if (parser_) {
+      terms.caller.name = view_of(parser_->get()["User-Agent"]).substr(0, kCallerNameMax);
+    }
+    exchange_ =
+        std::make_unique<Exchange>(connection_->socket(), Request(), terms, server_.stopping);
+  }
+
+  // A connection belongs to the account of its latest request.
+  Result<void> assign_connection() {
+    const std::string& name = exchange_->account().name;
+    if (!name.empty()) return connection_->charge_to(name);
+    if (server_.application.requires_login()) connection_->clear_account();
+    return {};
+  }
+
+  Result<void> charge_head() {
+    auto fields =
+        static_cast<std::size_t>(std::distance(parser_->get().begin(), parser_->get().end()));
+    if (exchange_) {
+      const Request& request = exchange_->request();
+      fields += request.headers.size() + request.parameters.size() + request.path.size();
+    }
+    return connection_->charge_head(2 * head_bytes_ + fields * kFieldBytes);
+  }
+
+  asio::awaitable<Result<void>> admit() {
+    Application& application = server_.application;
+    Result<void> admitted = application.admit(*exchange_);
+    if (admitted) co_return admitted;
+    const Result<void> charged = charge_head();
+    if (!charged) co_return charged;
+    // The users that this node knows may be out of date, so the request gets a second chance.
+    const auto answer = std::make_shared<std::optional<Result<void>>>();
+    application.confirm(
+        *exchange_, admitted.error(),
+        [answer, tasks = server_.tasks, wake = connection_->waker()](Result<void> current) {
+          tasks->post([answer, current = std::move(current)] { *answer = current; });
+          wake();
+        });
+    co_await connection_->wait_until([&answer] { return answer->has_value(); },
+                                     Clock::now() + kConfirmMax);
+    admitted =
+        answer->value_or(fail(Errc::kUnavailable, "the rules of access cannot be looked up now"));
+    if (admitted) admitted = application.admit(*exchange_);
+    if (!admitted) application.on_refusal(*exchange_, admitted.error());
+    co_return admitted;
+  }
+
+  asio::awaitable<Result<void>> read_body_and_serve() {
+    const Clock::time_point begun = Clock::now();
+    Result<void> step = co_await acquire_body_memory(begun + HttpDoor::kWaitMax);
+    // The time for sending the body does not count.
+    Clock::duration wait_max = HttpDoor::kWaitMax - (Clock::now() - begun);
+    if (step) step = co_await read_body();
+    if (!step) co_return step;
+    if (parser_->chunked()) settle_chunked_body();
+    exchange_->request().body = std::move(parser_->get().body());
+    parser_.reset();
+    const bool follows = server_.application.follows(exchange_->request());
+    if (follows) wait_max = std::min<Clock::duration>(wait_max, kFollowWaitMax);
+    const net::Budget& pool = follows ? server_.budgets.follows : server_.budgets.workers;
+    const Result<net::Grant> thread = co_await acquire(pool, 1, Clock::now() + wait_max);
+    if (!thread) co_return std::unexpected(thread.error());
+    co_return co_await run_handler();
+  }
+
+  // The memory that the request should hold for a body of this size.
+  [[nodiscard]] std::size_t memory_for(std::size_t body_bytes) const {
+    if (exchange_->account().direction != net::Account::Direction::kWrite) return body_bytes;
+    return memory_estimate(exchange_->request(), body_bytes,
+                           server_.budgets.memory.largest_grant());
+  }
+
+  // Now that the size of a chunked body is known, the grant becomes that of any other body.
+  void settle_chunked_body() {
+    std::string& body = parser_->get().body();
+    body.shrink_to_fit();
+    net::Grant& memory = exchange_->memory();
+    const std::size_t wanted = memory_for(body.size());
+    if (wanted <= memory.units()) return memory.shrink(memory.units() - wanted);
+    static_cast<void>(memory.grow_up_to(wanted - memory.units()));
+  }
+
+  asio::awaitable<Result<void>> acquire_body_memory(Clock::time_point deadline) {
+    const net::Budget& pool = server_.budgets.memory;
+    // Without a body there is nothing to wait for.
+    Result<net::Grant> memory = pool.try_acquire(exchange_->account(), 0);
+    if (!parser_->is_done()) {
+      const std::size_t bytes = parser_->chunked()
+                                    ? pool.options().units / kChunkedBodiesPerPool
+                                    : memory_for(parser_->content_length().value_or(0));
+      memory = co_await acquire(pool, bytes, deadline);
+    }
+    if (!memory) co_return std::unexpected(memory.error());
+    exchange_->memory() = *std::move(memory);
+    co_return Result<void>();
+  }
+
+  // Waits for units of a pool, without a thread.
+  asio::awaitable<Result<net::Grant>> acquire(net::Budget pool, std::size_t units,
+                                              Clock::time_point deadline) {
+    Result<net::Grant> grant = pool.acquire(exchange_->account(), units, connection_->waker());
+    while (grant && !grant->ready()) {
+      const bool ready =
+          co_await connection_->wait_until([&grant] { return grant->ready(); },
+                                           std::min(deadline, Clock::now() + kCheckClientEvery));
+      if (ready) break;
+      // A client that has given up sends the request again, and this copy would be a duplicate.
+      if (!exchange_->is_open()) co_return connection_lost();
+      if (Clock::now() >= deadline) co_return std::unexpected(pool.exhausted());
+    }
+    co_return grant;
+  }
+
+  asio::awaitable<Result<void>> read_body() {
+    if (parser_->is_done()) co_return Result<void>();
+    if (lower(exchange_->request().header("expect")) == "100-continue") {
+      co_await connection_->send("HTTP/1.1 100 Continue\r\n\r\n", Clock::now() + kSilenceMax);
+    }
+    parser_->eager(true);
+    while (true) {
+      const Result<void> parsed = parse_body();
+      if (!parsed || parser_->is_done()) co_return parsed;
+      const bool received =
+          co_await connection_->receive(Transport::kPieceBytes, Clock::now() + kSilenceMax);
+      if (!received) co_return connection_lost();
+    }
+  }
+
+  Result<void> parse_body() {
+    std::string& input = connection_->input();
+    if (parser_->chunked()) {
+      TRY(extend_body(parser_->get().body(), input.size(), exchange_->memory()));
+    }
+    TRY(parse(*parser_, input));
+    // The parser consumes a chunk header or the trailer only when it is complete.
+    if (input.size() > HttpDoor::kHeaderBytesMax) {
+      return fail(Errc::kInvalidArgument, "this is no valid HTTP: a chunk header is too long");
+    }
+    return charge_head();
+  }
+
+  // The socket belongs to the worker until it has replied.
+  asio::awaitable<Result<void>> run_handler() {
+    std::atomic<bool> done = false;
+    Workers::Task task = [this, &done, wake = connection_->waker()] {
+      try {
+        server_.application.serve(*exchange_);
+      } catch (const std::exception& error) {
+        const Error failed(Errc::kInternal, fmt::format("the request failed: {}", error.what()));
+        if (!exchange_->has_begun()) exchange_->reply(reply_to(failed));
+      }
+      done = true;
+      wake();
+    };
+    if (!server_.workers.submit(task)) {
+      co_return fail(Errc::kUnavailable, "this node cannot start a thread for the request");
+    }
+    // Only a connection without an account can be evicted, so nothing ends this wait early.
+    const bool ended =
+        co_await connection_->wait_until([&done] { return done.load(); }, Clock::time_point::max());
+    CHECK(ended);
+    co_return Result<void>();
+  }
+
+  // Replies from the I/O thread. Returns true if the connection can serve another request.
+  asio::awaitable<bool> send_reply(Reply reply) {
+    const Clock::time_point deadline = Clock::now() + kSilenceMax;
+    const bool has_body = exchange_->request().method != "HEAD";
+    std::string head = exchange_->head_of(reply);
+    if (has_body) head += reply.body;
+    bool sent = co_await connection_->send(head, deadline);
+    if (sent && has_body) sent = co_await connection_->send(reply.static_body, deadline);
+    co_return sent && exchange_->terms().keep_alive;
+  }
+
+  ServerState& server_;
+  const std::shared_ptr<Connection> connection_;
+  Caller caller_;
+  // Of the current request. The exchange has the grant for the body, so it is destroyed last.
+  std::unique_ptr<Exchange> exchange_;
+  std::unique_ptr<Parser> parser_;
+  std::size_t head_bytes_ = 0;
+};
+
 }  // namespace
 
 class HttpDoor::Impl {
  public:
-  Impl(HttpDoorOptions options, Admit admit, Handler handler)
-      : options_(std::move(options)),
-        admit_(std::move(admit)),
-        handler_(std::move(handler)),
-        loopback_(is_loopback(options_.host)),
-        workers_(options_.requests_max) {}
+  Impl(HttpDoorOptions options, net::Budgets budgets, Application& application)
+      : server_{.options = std::move(options),
+                .budgets = std::move(budgets),
+                .application = application} {
+    server_.tasks = std::make_shared<TaskQueue>(io_);
+  }
 
   Result<void> start() {
+    const HttpDoorOptions& options = server_.options;
     boost::system::error_code error;
     const auto found =
-        tcp::resolver(io_).resolve(options_.host == "localhost" ? "127.0.0.1" : options_.host,
-                                   std::to_string(options_.port), tcp::resolver::passive, error);
+        tcp::resolver(io_).resolve(options.host == "localhost" ? "127.0.0.1" : options.host,
+                                   std::to_string(options.port), tcp::resolver::passive, error);
     const tcp::endpoint endpoint = error ? tcp::endpoint() : found.begin()->endpoint();
     if (!error) acceptor_.open(endpoint.protocol(), error);
     if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
     if (!error) acceptor_.bind(endpoint, error);
     if (!error) acceptor_.listen(asio::socket_base::max_listen_connections, error);
     if (error) {
-      return fail(Errc::kUnavailable, fmt::format("cannot serve HTTP on {}:{}: {}", options_.host,
-                                                  options_.port, error.message()));
+      return fail(Errc::kUnavailable, fmt::format("cannot serve HTTP on {}:{}: {}", options.host,
+                                                  options.port, error.message()));
     }
     port_ = acceptor_.local_endpoint().port();
     asio::co_spawn(io_, accept(), asio::detached);
@@ -151,312 +496,50 @@ class HttpDoor::Impl {
     return {};
   }
 
-  void begin_stop() { stopping_ = true; }
+  void begin_stop() { server_.stopping = true; }
 
   void stop() {
-    stopping_ = true;
-    workers_.stop();
+    begin_stop();
+    server_.workers.stop();
+    server_.tasks->close();
     io_.stop();
     if (thread_.joinable()) thread_.join();
   }
 
   [[nodiscard]] std::uint16_t port() const { return port_; }
-  [[nodiscard]] std::size_t connections() const { return connections_; }
+  [[nodiscard]] std::size_t connections() const { return server_.connections; }
 
  private:
-  // The bytes of a body count for as long as it is in memory. So that nobody can keep the others
-  // out with bodies that never end, one key gets at most half of the room, or one body; and small
-  // bodies need none.
-  class Room {
-   public:
-    Room(Impl& door, const Caller& caller) : door_(door), login_(caller.login) {}
-    ~Room() {
-      door_.body_bytes_ -= bytes_;
-      if (login_ == nullptr || bytes_ == 0) return;
-      std::size_t& held = door_.held_by_keys_[login_->key];
-      held -= bytes_;
-      if (held == 0) door_.held_by_keys_.erase(login_->key);
-    }
-    Room(const Room&) = delete;
-    Room& operator=(const Room&) = delete;
-
-    [[nodiscard]] bool grow_to(std::size_t bytes) {
-      if (bytes <= std::max(bytes_, kSmallBodyBytes)) return true;
-      const std::size_t more = bytes - bytes_;
-      const std::size_t all = door_.options_.bodies_bytes_max;
-      if (door_.body_bytes_ + more > all) return false;
-      if (login_ != nullptr) {
-        std::size_t& held = door_.held_by_keys_[login_->key];
-        if (held > bytes_ && held + more > all / 2) return false;
-        held += more;
-      }
-      door_.body_bytes_ += more;
-      bytes_ = bytes;
-      return true;
-    }
-
-   private:
-    Impl& door_;
-    const std::shared_ptr<const net::Login> login_;
-    std::size_t bytes_ = 0;
-  };
-
+  // Every connection is accepted: the login slots and the connection pool bound their number.
   asio::awaitable<void> accept() {
     while (true) {
       auto [error, socket] = co_await acceptor_.async_accept(kAwait);
-      if (error || connections_ >= options_.connections_max) {
-        // Clients wait in the backlog until others have left.
+      if (error) {
+        // Out of descriptors. Clients wait in the backlog until others have left.
         asio::steady_timer pause(io_, std::chrono::milliseconds(100));
         co_await pause.async_wait(kAwait);
-        if (error) continue;
+        continue;
       }
-      boost::system::error_code ignored;
-      socket.set_option(tcp::no_delay(true), ignored);
-      asio::co_spawn(io_, serve(std::move(socket)), asio::detached);
+      Caller caller = caller_of(socket);
+      if (caller.address.empty()) continue;
+      auto connection =
+          std::make_shared<Connection>(std::move(socket), server_.budgets, server_.tasks);
+      auto session =
+          std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller));
+      asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
     }
   }
 
-  asio::awaitable<void> serve(tcp::socket socket) {
-    const Count count(connections_);
-    Caller caller = caller_of(socket);
-    const std::string address = caller.address.substr(0, caller.address.rfind(':'));
-    const Count same(addresses_[address]);
-    // One machine cannot take all connections; this one may, with a proxy.
-    if (!caller.local && same.number > std::max<std::size_t>(options_.connections_max / 2, 1)) {
-      co_return;
-    }
-    beast::tcp_stream stream(std::move(socket));
-    beast::flat_buffer buffer(kHeaderBytesMax + kHeaderBytesMax);
-    if (options_.tls != nullptr && !co_await choose_protocol(stream, buffer, caller)) co_return;
-    for (auto patience = kFirstRequestMax; co_await serve_one(stream, buffer, caller, patience);) {
-      patience = kIdleMax;
-      // An idle connection keeps no buffer.
-      if (buffer.size() == 0) buffer.shrink_to_fit();
-    }
-  }
-
-  // serve() has the stream, and waits for each of these.
-  // NOLINTBEGIN(cppcoreguidelines-avoid-reference-coroutine-parameters)
-
-  // The first byte tells whether the client encrypts. If so, `stream` becomes the end of the relay
-  // where its requests arrive decrypted. Returns false if it cannot be served.
-  asio::awaitable<bool> choose_protocol(beast::tcp_stream& stream, beast::flat_buffer& buffer,
-                                        Caller& caller) {
-    constexpr std::size_t kFirstBytes = 4096;
-    constexpr char kTlsHandshake = 0x16;
-    stream.expires_after(kFirstRequestMax);
-    const auto [error, bytes] =
-        co_await stream.async_read_some(buffer.prepare(kFirstBytes), kAwait);
-    if (error) co_return false;
-    buffer.commit(bytes);
-    const auto* const first = static_cast<const char*>(buffer.data().data());
-    if (*first != kTlsHandshake) {
-      if (options_.plain_text) co_return true;
-      co_await refuse(stream, Error(Errc::kInvalidArgument,
-                                    "this node takes only encrypted requests: write https://"));
-      co_return false;
-    }
-    std::array<int, 2> ends{};
-    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) co_return false;
-    tcp::socket inside(io_, tcp::v4(), ends[0]);
-    std::unique_ptr<net::TlsEngine> engine = options_.tls->accept();
-    std::memcpy(engine->prepare().data(), first, bytes);
-    engine->commit(bytes);
-    buffer.consume(bytes);
-    auto relay =
-        std::make_shared<TlsRelay>(stream.release_socket(), std::move(inside), std::move(engine));
-    stream.socket() = tcp::socket(io_, tcp::v4(), ends[1]);
-    caller.encrypted = true;
-    asio::co_spawn(io_, TlsRelay::run(std::move(relay)), asio::detached);
-    co_return true;
-  }
-
-  // Returns true if the connection can serve another request.
-  asio::awaitable<bool> serve_one(beast::tcp_stream& stream, beast::flat_buffer& buffer,
-                                  const Caller& caller, std::chrono::seconds patience) {
-    Parser parser;
-    parser.header_limit(kHeaderBytesMax);
-    parser.body_limit(kBodyBytesMax);
-    stream.expires_after(patience);
-    const auto [error, bytes] =
-        co_await beast::http::async_read_header(stream, buffer, parser, kAwait);
-    if (error) {
-      if (is_malformed(error)) co_await refuse(stream, explain(error));
-      co_return false;
-    }
-    Exchange exchange = exchange_for(stream, parser, caller);
-    Result<void> admitted = prepare(exchange, parser);
-    if (admitted) admitted = co_await admit(exchange);
-    if (!admitted && parser.is_done()) {
-      reply_at_once(exchange, admitted.error());
-      co_return exchange.is_reusable();
-    }
-    if (!admitted) {
-      co_await refuse(stream, admitted.error());
-      co_return false;
-    }
-    Room room(*this, exchange.caller());
-    if (!co_await read_body(stream, buffer, parser, room)) co_return false;
-    exchange.request().body = std::move(parser.get().body());
-    stream.expires_never();
-    co_await answer(exchange);
-    co_return exchange.is_reusable();
-  }
-
-  // The thread of all connections waits for no client. One that does not read loses the connection.
-  static void reply_at_once(Exchange& exchange, const Error& why) {
-    exchange.set_patience(0);
-    exchange.reply(reply_to(why));
-  }
-
-  // The rules that this node knows may be old. So a refused request waits for a thread that asks
-  // for the newest ones. Strangers can use a few threads only.
-  asio::awaitable<Result<void>> admit(Exchange& exchange) {
-    Result<void> admitted = admit_(exchange, Rules::kKnown);
-    if (admitted) co_return admitted;
-    const Count count(confirming_);
-    admitted = fail(Errc::kOverloaded, "this node checks too many logins now");
-    if (confirming_ <= kConfirmingMax) {
-      co_await work([&] { admitted = admit_(exchange, Rules::kNewest); });
-    }
-    co_return admitted;
-  }
-
-  // Returns false if the connection is of no use any more.
-  asio::awaitable<bool> read_body(beast::tcp_stream& stream, beast::flat_buffer& buffer,
-                                  Parser& parser, Room& room) {
-    if (view_of(parser.get()["Expect"]) == "100-continue") {
-      co_await asio::async_write(stream, asio::buffer("HTTP/1.1 100 Continue\r\n\r\n", 25), kAwait);
-    }
-    while (!parser.is_done()) {
-      stream.expires_after(kSilenceMax);
-      const auto [error, bytes] =
-          co_await beast::http::async_read_some(stream, buffer, parser, kAwait);
-      if (error == beast::http::error::body_limit) co_await refuse(stream, explain(error));
-      if (error) co_return false;
-      if (!room.grow_to(parser.get().body().size())) {
-        co_await refuse(stream,
-                        Error(Errc::kOverloaded, "this node has no memory for the request now"));
-        co_return false;
-      }
-    }
-    co_return true;
-  }
-
-  // The socket belongs to the worker until it has replied.
-  asio::awaitable<void> answer(Exchange& exchange) {
-    const bool served = co_await work([this, &exchange] { run(exchange); });
-    if (served || exchange.has_begun()) co_return;
-    reply_at_once(exchange, Error(Errc::kOverloaded, "this node serves too many requests now"));
-  }
-
-  // Returns when a worker has done the task. False if none is free.
-  asio::awaitable<bool> work(Workers::Task task) {
-    asio::steady_timer done(io_, asio::steady_timer::time_point::max());
-    Workers::Task all = [this, &task, &done] {
-      task();
-      asio::post(io_, [&done] { done.cancel(); });
-    };
-    if (!workers_.submit(all)) co_return false;
-    co_await done.async_wait(kAwait);
-    co_return true;
-  }
-
-  void run(Exchange& exchange) {
-    try {
-      handler_(exchange);
-    } catch (const std::exception& error) {
-      const Error failed(Errc::kInternal, fmt::format("the request failed: {}", error.what()));
-      if (!exchange.has_begun()) exchange.reply(reply_to(failed));
-    }
-  }
-
-  Exchange exchange_for(beast::tcp_stream& stream, const Parser& parser, Caller caller) {
-    caller.name = view_of(parser.get()["User-Agent"]).substr(0, kCallerNameMax);
-    return {stream.socket().native_handle(),
-            {},
-            {.chunks = parser.get().version() >= 11,
-             .keep_alive = parser.keep_alive(),
-             .loopback = loopback_,
-             .caller = std::move(caller)},
-            stopping_};
-  }
-
-  static Caller caller_of(const tcp::socket& socket) {
-    boost::system::error_code error;
-    const tcp::endpoint peer = socket.remote_endpoint(error);
-    if (error) return {};
-    return {.address = fmt::format("{}:{}", peer.address().to_string(), peer.port()),
-            .local = peer.address().is_loopback() ||
-                     peer.address() == socket.local_endpoint(error).address()};
-  }
-
-  Result<void> prepare(Exchange& exchange, const Parser& parser) const {
-    Request& request = exchange.request();
-    request.method = view_of(parser.get().method_string());
-    for (const auto& field : parser.get()) {
-      request.headers.emplace_back(lower(view_of(field.name_string())), view_of(field.value()));
-    }
-    TRY(set_target(request, view_of(parser.get().target())));
-    return check_origin(request);
-  }
-
-  static Error explain(const boost::system::error_code& error) {
-    if (error == beast::http::error::body_limit) {
-      return {Errc::kTooLarge,
-              fmt::format("the body is larger than {} bytes; send it in parts", kBodyBytesMax)};
-    }
-    return {Errc::kInvalidArgument, fmt::format("this is no valid HTTP: {}", error.message())};
-  }
-
-  // The rest of the request is read and dropped for a moment: a connection that is closed with
-  // unread bytes may lose the reply.
-  asio::awaitable<void> refuse(beast::tcp_stream& stream, const Error& why) {
-    Exchange exchange(stream.socket().native_handle(), {},
-                      {.chunks = false, .keep_alive = false, .loopback = loopback_}, stopping_);
-    reply_at_once(exchange, why);
-    boost::system::error_code ignored;
-    stream.socket().shutdown(tcp::socket::shutdown_send, ignored);
-    stream.expires_after(kLinger);
-    std::array<char, 16384> dropped{};
-    while (true) {
-      const auto [error, bytes] = co_await stream.async_read_some(asio::buffer(dropped), kAwait);
-      if (error) co_return;
-    }
-  }
-
-  // NOLINTEND(cppcoreguidelines-avoid-reference-coroutine-parameters)
-
-  template <class Number>
-  struct Count {
-    explicit Count(Number& counter) : number(counter) { ++number; }
-    ~Count() { --number; }
-    Count(const Count&) = delete;
-    Count& operator=(const Count&) = delete;
-    Number& number;
-  };
-
-  const HttpDoorOptions options_;
-  const Admit admit_;
-  const Handler handler_;
-  const bool loopback_;
-  std::atomic<bool> stopping_ = false;
-  std::atomic<std::size_t> connections_ = 0;
-  // Used by the one thread of io_.
-  std::size_t body_bytes_ = 0;
-  std::map<net::KeyHash, std::size_t> held_by_keys_;
-  std::size_t confirming_ = 0;
-  // Connections of each address. Used by the one thread of io_.
-  std::map<std::string, std::size_t> addresses_;
+  // Outlives io_, whose destructor destroys the sessions.
+  ServerState server_;
   std::uint16_t port_ = 0;
   asio::io_context io_{1};
   tcp::acceptor acceptor_{io_};
-  Workers workers_;
   std::thread thread_;
 };
 
-HttpDoor::HttpDoor(HttpDoorOptions options, Admit admit, Handler handler)
-    : impl_(std::make_unique<Impl>(std::move(options), std::move(admit), std::move(handler))) {}
+HttpDoor::HttpDoor(HttpDoorOptions options, net::Budgets budgets, Application& application)
+    : impl_(std::make_unique<Impl>(std::move(options), std::move(budgets), application)) {}
 HttpDoor::~HttpDoor() { stop(); }
 Result<void> HttpDoor::start() { return impl_->start(); }
 std::uint16_t HttpDoor::port() const { return impl_->port(); }

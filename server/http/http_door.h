@@ -1,50 +1,75 @@
 #pragma once
 
+// The HTTP/1.1 server: connections, parsing, and the admission of requests to the node's pools.
+// It knows nothing about streams; see HttpService.
+
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "net/tls/tls_server.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "server/http/exchange.h"
-#include "server/http/gate.h"
+#include "server/http/request.h"
 
 namespace lignum::server::http {
 
 struct HttpDoorOptions {
   std::string host = "127.0.0.1";
   std::uint16_t port = 7402;  // 0: any free one
-  std::size_t connections_max = 4096;
-  // Requests that are served at the same time. Further ones are refused with 429.
-  std::size_t requests_max = 256;
-  // Bytes of all request bodies together.
-  std::size_t bodies_bytes_max = std::size_t{256} << 20;
   // For HTTPS on the same port; outlives the door. Null: none.
   const net::TlsServer* tls = nullptr;
   // Clients may also come without encryption.
   bool plain_text = true;
 };
 
-// Listens for HTTP/1.1, encrypted or not, and passes each request to a handler on a thread of its
-// own.
+// What the server asks of the application. All functions but serve() run on the I/O thread and must
+// not block.
+class Application {
+ public:
+  using Confirmed = std::move_only_function<void(Result<void>)>;
+
+  virtual ~Application() = default;
+
+  // False if clients without a login are served.
+  [[nodiscard]] virtual bool requires_login() const = 0;
+  // Decides from its head whether a request is served; see Gate::admit().
+  [[nodiscard]] virtual Result<void> admit(Exchange& exchange) = 0;
+  // Called after admit() has refused a request; see Gate::confirm().
+  virtual void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) = 0;
+  // Called when the refusal is final.
+  virtual void on_refusal(Exchange& exchange, const Error& refusal) = 0;
+  // Returns the reply if the request needs no worker, such as a probe.
+  [[nodiscard]] virtual std::optional<Reply> serve_inline(Exchange& exchange) = 0;
+  // True for a live tail, which runs until its client leaves.
+  [[nodiscard]] virtual bool follows(const Request& request) const = 0;
+  // Runs on a worker thread and may block. It must reply.
+  virtual void serve(Exchange& exchange) = 0;
+};
+
+// Listens for HTTP/1.1, encrypted or not. Owned by HttpService.
 //
-// Owned by App. One thread reads the requests of all connections, so idle ones cost a few hundred
-// bytes. Large, slow and silent requests are bounded in size, number and time. Requests that a web
-// page of another site sends are refused, because any page can reach the local machine.
+// One I/O thread takes each request through these steps, and blocks for no client and no pool:
+//
+//     read the head -> admit -> acquire memory -> read the body -> acquire a worker -> serve
+//
+// Only the last step occupies a thread. Everything that a request holds belongs to its account, so
+// slow or greedy clients use up only their own share. Requests that a web page of another site
+// sends are refused, because any page can reach the local machine.
 class HttpDoor {
  public:
   static constexpr std::size_t kHeaderBytesMax = std::size_t{64} << 10;
   static constexpr std::size_t kBodyBytesMax = std::size_t{64} << 20;
+  // How long a request may wait for memory and a worker together, before it gets status 429.
+  static constexpr std::chrono::seconds kWaitMax{30};
 
-  // Decides from the head of a request whether its body is read, and the request served. Called on
-  // the door's thread with Rules::kKnown; if it refuses, again on a worker thread with kNewest.
-  using Admit = std::function<Result<void>(Exchange&, Rules)>;
-  // Called on a worker thread; may block. It must reply.
-  using Handler = std::function<void(Exchange&)>;
-
-  HttpDoor(HttpDoorOptions options, Admit admit, Handler handler);
+  // `application` outlives the door.
+  HttpDoor(HttpDoorOptions options, net::Budgets budgets, Application& application);
   // Calls stop().
   ~HttpDoor();
   HttpDoor(const HttpDoor&) = delete;

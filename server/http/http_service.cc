@@ -4,13 +4,19 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <future>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/reading/pause.h"
+#include "net/wire/budget.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
@@ -18,6 +24,9 @@
 #include "server/http/exchange.h"
 #include "server/http/gate.h"
 #include "server/http/http_door.h"
+#include "server/http/query_watch.h"
+#include "server/http/readiness.h"
+#include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/user_client.h"
 #include "server/process/inner_client.h"
@@ -33,6 +42,8 @@ namespace {
 
 // A group that hangs is not waited for: the reply lacks what it would say.
 constexpr std::chrono::seconds kNodeAnswersWithin{5};
+// How often a waiting request checks whether the node stops.
+constexpr std::chrono::milliseconds kLookEvery{100};
 
 wire::Response ask(const ServiceContext& node, const Caller& caller, wire::Request request) {
   const auto answer = std::make_shared<std::promise<wire::Response>>();
@@ -43,27 +54,63 @@ wire::Response ask(const ServiceContext& node, const Caller& caller, wire::Reque
   return future.get();
 }
 
+// Errors name a quarter of the limit, which should be a whole number of MiB.
+std::size_t rounded_limit(const net::Budget& pool) {
+  constexpr std::size_t kUnit = std::size_t{4} << 20;
+  return std::max(kUnit, pool.largest_grant() / kUnit * kUnit);
+}
+
+std::size_t received_bytes(const Request& request) {
+  std::size_t bytes = request.body.size();
+  for (const std::string& segment : request.path) bytes += sizeof segment + segment.size();
+  for (const auto* const pairs : {&request.parameters, &request.headers}) {
+    for (const auto& pair : *pairs) bytes += sizeof pair + pair.first.size() + pair.second.size();
+  }
+  return bytes;
+}
+
+// Waits until a write that was refused memory can have twice as much as it needed then.
+Result<void> wait_for_memory(const net::Budget& pool, Exchange& exchange, net::MemoryMeter& memory,
+                             std::chrono::steady_clock::time_point deadline) {
+  struct Signal {
+    Mutex mutex;
+    ConditionVariable changed;
+  };
+  const auto signal = std::make_shared<Signal>();
+  // An account that holds something already gets less than half of the pool.
+  const std::size_t wanted_max = pool.options().units / 3;
+  const std::size_t needed = memory.take_refusal();
+  const std::size_t wanted = std::min(2 * needed, wanted_max);
+  if (needed >= wanted_max || std::chrono::steady_clock::now() >= deadline) {
+    return std::unexpected(pool.exhausted());
+  }
+  // The request holds its body meanwhile. The deadline ends a deadlock among such holders.
+  TRY_ASSIGN(grant, pool.acquire(exchange.account(), wanted, [signal] {
+    const MutexLock lock(signal->mutex);
+    signal->changed.notify_all();
+  }));
+  {
+    const MutexLock lock(signal->mutex);
+    while (!grant.ready() && exchange.is_open() && std::chrono::steady_clock::now() < deadline) {
+      signal->changed.wait_until(signal->mutex, std::chrono::steady_clock::now() + kLookEvery);
+    }
+  }
+  if (!grant.ready()) return std::unexpected(pool.exhausted());
+  memory.absorb(std::move(grant));
+  return {};
+}
+
 }  // namespace
 
-class HttpService::Impl {
+class HttpService::Impl final : public Application {
  public:
   explicit Impl(Parts parts)
-      : parts_(std::move(parts)),
-        door_(
-            parts_.door,
-            [this](Exchange& exchange, Rules rules) {
-              auto admitted = gate_.admit(exchange, right_for(exchange.request()), rules);
-              if (!admitted && rules == Rules::kNewest) {
-                parts_.log.note_refusal(exchange.caller(), action_of(exchange.request()),
-                                        admitted.error());
-              }
-              return admitted;
-            },
-            [this](Exchange& exchange) { serve_caller(exchange); }) {}
+      : parts_(std::move(parts)), door_(parts_.door, parts_.node.budgets, *this) {}
 
   Result<void> start() {
-    // Connects before the first request comes.
+    // Connects, and learns the node's state, before the first request comes.
     on_tick();
+    refreshed_.wait_for(kNodeAnswersWithin);
     TRY(door_.start());
     started_ = true;
     return {};
@@ -75,61 +122,118 @@ class HttpService::Impl {
     door_.stop();
   }
   [[nodiscard]] std::uint16_t port() const { return door_.port(); }
-  void on_tick() { static_cast<void>(clients_.now()); }
+  void on_tick() {
+    static_cast<void>(clients_.now());
+    refresh_readiness();
+  }
+
+  [[nodiscard]] bool requires_login() const override { return gate_.requires_login(); }
+  Result<void> admit(Exchange& exchange) override {
+    return gate_.admit(exchange, right_for(exchange.request()));
+  }
+  void confirm(const Exchange& exchange, Error refusal, Confirmed confirmed) override {
+    gate_.confirm(exchange.caller(), std::move(refusal), std::move(confirmed));
+  }
+  void on_refusal(Exchange& exchange, const Error& refusal) override {
+    parts_.log.note_refusal(exchange.caller(), action_of(exchange.request()), refusal);
+  }
+  std::optional<Reply> serve_inline(Exchange& exchange) override {
+    return serve_public(exchange.request(), *readiness_, !exchange.account().name.empty());
+  }
+  [[nodiscard]] bool follows(const Request& request) const override { return is_follow(request); }
+  void serve(Exchange& exchange) override { serve_caller(exchange); }
 
  private:
-  // False, and a reply, if the user is above the rate. This is the only check of a write, so the
-  // rate never splits one. What is read is counted where it is read.
-  [[nodiscard]] bool is_within_rate(Exchange& exchange) {
-    using Flow = RateLimits::Flow;
-    const bool writes = right_for(exchange.request()) == Right::kWrite;
-    const std::int64_t wait_us =
-        admit_bytes(parts_.node, exchange.caller(), writes ? Flow::kWrite : Flow::kRead,
-                    writes ? exchange.request().body.size() : 0);
-    if (wait_us == 0) return true;
-    if (writes) ++rejections_.rate_limited_requests;
+  // Does not wait for the groups. While one of them hangs, no further request piles up.
+  void refresh_readiness() {
+    if (refreshed_.valid() &&
+        refreshed_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+      return;
+    }
+    const auto asked = Readiness::Clock::now();
+    wire::Request request;
+    request.mutable_routing();
+    const wire::Response routing = ask(parts_.node, Caller::node(), request);
+    request.mutable_stat();
+    std::promise<void> done;
+    refreshed_ = done.get_future();
+    dispatch(parts_.node, {.request = std::move(request), .payload = {}, .caller = Caller::node()},
+             [readiness = readiness_, routing, asked,
+              done = std::move(done)](const Answer& answer) mutable {
+               const wire::Response& response = answer.response;
+               if (response.has_stat())
+                 readiness->update(routing.routing(), response.stat(), asked);
+               done.set_value();
+             });
+  }
+
+  Reply refuse_by_rate(RateLimits::Flow flow, std::int64_t wait_us) {
+    if (flow == RateLimits::Flow::kWrite) ++rejections_.rate_limited_requests;
     const std::int64_t seconds = (wait_us + 999'999) / 1'000'000;
     Reply reply =
         reply_to(Error(Errc::kOverloaded, "this user is above its rate on this node; retry later"));
     reply.headers = {{"Retry-After", std::to_string(seconds)}};
-    exchange.reply(reply);
+    return reply;
+  }
+
+  // False, and a reply, if the user is so far above the rate that the request need not be parsed.
+  // Counts nothing: admit_write() counts writes, and reads are counted where they are read.
+  [[nodiscard]] bool is_within_rate(Exchange& exchange) {
+    using Flow = RateLimits::Flow;
+    const bool writes = right_for(exchange.request()) == Right::kWrite;
+    const Flow flow = writes ? Flow::kWrite : Flow::kRead;
+    const std::int64_t wait_us = admit_bytes(parts_.node, exchange.caller(), flow, 0);
+    if (wait_us <= (writes ? kWriteDelayMaxUs : 0)) return true;
+    exchange.reply(refuse_by_rate(flow, wait_us));
     return false;
+  }
+
+  // See Backend::admit_write. A write is admitted as a whole, so the rate never splits it.
+  [[nodiscard]] std::optional<Reply> admit_write(Exchange& exchange, std::uint64_t bytes) {
+    const std::int64_t wait_us = admit_bytes(parts_.node, exchange.caller(),
+                                             RateLimits::Flow::kWrite, bytes, kWriteDelayMaxUs);
+    if (wait_us > kWriteDelayMaxUs) return refuse_by_rate(RateLimits::Flow::kWrite, wait_us);
+    std::chrono::milliseconds left((wait_us + 999) / 1000);
+    for (; left.count() > 0; left -= kLookEvery) {
+      if (exchange.is_stopping()) {
+        return reply_to(Error(Errc::kShuttingDown, "the node is stopping; use another node"));
+      }
+      pause_for(std::min(left, kLookEvery));
+    }
+    return std::nullopt;
   }
 
   void serve_caller(Exchange& exchange) {
     const Router& router = parts_.node.router;
     const auto& login = exchange.caller().login;
     if (login) note_key_use(router, *router.users(), *login);
-    const bool counts = !login && right_for(exchange.request()) != Right::kNothing;
-    const Strangers::Visit visit(parts_.strangers, counts ? exchange.caller().address : "");
-    // Everybody may ask for the page, and must not hold a thread for long.
-    constexpr int kStrangerPatienceMs = 5000;
-    if (right_for(exchange.request()) == Right::kNothing) {
-      exchange.set_patience(kStrangerPatienceMs);
-    }
+    const Strangers::Visit visit(parts_.strangers, login ? "" : exchange.caller().address);
     if (!is_within_rate(exchange)) return;
-    UserClient client(clients_.now(), gate_, exchange.caller());
-    const std::uint64_t body_bytes = exchange.request().body.size();
-    const auto charge_write = [&](std::uint64_t bytes) {
-      charge_bytes(parts_.node, exchange.caller(), RateLimits::Flow::kWrite,
-                   bytes - std::min(bytes, body_bytes));
-    };
-    serve({.client = client,
-           .streams = streams_,
-           .recent_lines = recent_lines_,
-           .cluster = cluster_,
-           .consumers = consumers_,
-           .ask_node =
-               [this](const Caller& caller, wire::Request request) {
-                 return ask(parts_.node, caller, std::move(request));
-               },
-           .gate = gate_,
-           .latencies = parts_.latencies,
-           .log = parts_.log,
-           .connections = [this] { return door_.connections(); },
-           .charge_write = charge_write,
-           .rejections = rejections_},
-          exchange);
+    const net::Budget& pool = parts_.node.budgets.memory;
+    net::MemoryMeter memory(exchange.memory(), {.used = received_bytes(exchange.request()),
+                                                .limit = rounded_limit(pool)});
+    const auto deadline = std::chrono::steady_clock::now() + HttpDoor::kWaitMax;
+    QueryWatch watch(parts_.node, exchange, parts_.query_time);
+    UserClient client(clients_.now(), gate_, exchange.caller(), memory, watch);
+    http::serve(
+        {.client = client,
+         .streams = streams_,
+         .recent_lines = recent_lines_,
+         .cluster = cluster_,
+         .consumers = consumers_,
+         .ask_node =
+             [this](const Caller& caller, wire::Request request) {
+               return ask(parts_.node, caller, std::move(request));
+             },
+         .gate = gate_,
+         .latencies = parts_.latencies,
+         .log = parts_.log,
+         .connections = [this] { return door_.connections(); },
+         .memory = memory,
+         .wait_for_memory = [&] { return wait_for_memory(pool, exchange, memory, deadline); },
+         .admit_write = [&](std::uint64_t bytes) { return admit_write(exchange, bytes); },
+         .rejections = rejections_},
+        exchange);
   }
 
   const Parts parts_;
@@ -140,6 +244,9 @@ class HttpService::Impl {
   Rejections rejections_;
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{parts_.node.router, clients_};
+  // Shared with the request that refreshes it, which may outlive the service.
+  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>();
+  std::future<void> refreshed_;
   HttpDoor door_;
   // The node continues without HTTP if it cannot start, and then still needs the clients.
   bool started_ = false;

@@ -1,8 +1,10 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "raft/base/error.h"
 #include "server/http/gate.h"
@@ -28,8 +30,10 @@ class HttpService {
     const Latencies& latencies;
     Strangers& strangers;
     AccessLog& log;
-    // The setting tls.names; see Gate.
-    std::string host_names;
+    // The names of this node; see Gate.
+    std::vector<std::string> host_names;
+    // The setting limits.query_time; see QueryWatch.
+    std::chrono::milliseconds query_time;
   };
 
   explicit HttpService(Parts parts);
@@ -41,7 +45,8 @@ class HttpService {
   // kUnavailable if the address cannot be listened on.
   [[nodiscard]] Result<void> start();
   [[nodiscard]] std::uint16_t port() const;
-  // Called every few seconds: the first user changes how the node asks itself.
+  // Called every second. Refreshes what /readyz reports; and the first user changes how the node
+  // asks itself.
   void on_tick();
   // Ends all requests, and waits for that. The node must still serve.
   void stop();

@@ -22,6 +22,7 @@
 
 #include "net/client/client.h"
 #include "net/query/counting.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/backend.h"
@@ -53,7 +54,7 @@ constexpr std::uint64_t kSampledLines = 1'000;
 constexpr std::size_t kGroupsMax = 100'000;
 // In addition to one for each stream.
 constexpr std::size_t kLabelSetsMax = 20'000;
-// Of the groups or label sets of one answer.
+// Label sets that are larger together lose their widest labels.
 constexpr std::size_t kLabelBytesMax = std::size_t{32} << 20;
 
 // The lines that a request is about.
@@ -62,9 +63,9 @@ struct Scope {
   TimestampRange range;
 };
 
-Result<LokiQuery> log_query(Client& client, const std::string& text) {
+Result<LokiQuery> log_query(LokiReader& reader, const std::string& text) {
   if (text.find_first_not_of(" {}") == std::string::npos) return LokiQuery{};
-  TRY_ASSIGN(query, loki_query(client, text));
+  TRY_ASSIGN(query, loki_query(reader.client(), text, reader.memory()));
   if (!query.metric) return query;
   return fail(Errc::kInvalidArgument, "this endpoint takes a stream selector, not a metric query");
 }
@@ -72,7 +73,7 @@ Result<LokiQuery> log_query(Client& client, const std::string& text) {
 Result<Scope> scope_of(LokiReader& reader, std::chrono::hours lookback = std::chrono::hours(1)) {
   const Request& request = reader.exchange().request();
   TRY_ASSIGN(range, loki_bounds(request, lookback));
-  TRY_ASSIGN(query, log_query(reader.client(), request.parameter("query").value_or("")));
+  TRY_ASSIGN(query, log_query(reader, request.parameter("query").value_or("")));
   return Scope{.query = std::move(query), .range = range};
 }
 
@@ -145,7 +146,7 @@ class LineTally {
     if (by) TRY(count_on_nodes(*by));
     if (lines_ > kMeasuredLinesMax) return estimate_bytes();
     groups_.clear();
-    label_bytes_ = 0;
+    charge_.clear();
     return read();
   }
 
@@ -236,16 +237,27 @@ class LineTally {
         {.lines = 1, .bytes = static_cast<double>(line.row.line.size())});
   }
 
+  // Including the two copies in a series of volumes, and the reply.
+  [[nodiscard]] std::size_t group_bytes(const Group& group) const {
+    std::size_t bytes = 2 * sizeof(LokiSeries) + sizeof(Group) + sizeof(Volume);
+    for (std::size_t i = 0; i < group.values.size(); ++i) {
+      const std::string& value = group.values[i];
+      bytes += reply_memory(value) + 2 * value.size();
+      if (!value.empty() && i < labels_.size()) bytes += reply_memory(labels_[i]);
+    }
+    return bytes;
+  }
+
   void add(Group group, const Volume& more) {
     lines_ += more.lines;
     if (!groups_.contains(group)) {
-      if (groups_.size() >= kGroupsMax || label_bytes_ > kLabelBytesMax) {
+      if (groups_.size() >= kGroupsMax) {
         reader_.warnings().insert(fmt::format(
             "the result is limited to {} values; use a shorter range or a narrower selector",
             groups_.size()));
         return;
       }
-      for (const std::string& value : group.values) label_bytes_ += value.size();
+      if (!charge_.add(group_bytes(group))) return;
     }
     Volume& volume = groups_[std::move(group)];
     volume.lines += more.lines;
@@ -258,7 +270,7 @@ class LineTally {
   const CountBy steps_;
   std::map<Group, Volume> groups_;
   std::uint64_t lines_ = 0;
-  std::size_t label_bytes_ = 0;
+  net::MemoryCharge charge_{reader_.memory()};
 };
 
 // ---------------------------------------------------------------- labels and their values
@@ -275,7 +287,8 @@ Result<bool> add_counted_names(LokiReader& reader, const Scope& scope,
     for (const std::string& field : counts.other_fields) {
       const std::string name = label_name(field);
       const bool taken = name == "stream" || name == "detected_level";
-      names.insert(taken ? name + std::string(kExtractedSuffix) : name);
+      const bool is_new = names.insert(taken ? name + std::string(kExtractedSuffix) : name).second;
+      if (is_new && !reader.memory().add(name.size() + reply_memory(name))) return;
     }
     for (const auto& [group, lines] : counts.records) {
       names.insert("stream");
@@ -286,7 +299,8 @@ Result<bool> add_counted_names(LokiReader& reader, const Scope& scope,
 }
 
 Result<std::string> labels(LokiReader& reader) {
-  TRY(take_loki_parameters(reader.exchange().request(), {"query", "start", "end", "since"}));
+  TRY(take_loki_parameters(reader.exchange().request(), reader.memory(),
+                           {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader, kLabelLookback));
   std::set<std::string> names;
   TRY_ASSIGN(complete, scope.query.stages.empty() ? add_counted_names(reader, scope, names)
@@ -301,7 +315,7 @@ Result<std::string> labels(LokiReader& reader) {
 
 Result<std::string> label_values(LokiReader& reader) {
   Request& request = reader.exchange().request();
-  TRY(take_loki_parameters(request, {"query", "start", "end", "since"}));
+  TRY(take_loki_parameters(request, reader.memory(), {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader, kLabelLookback));
   LineTally tally(reader, scope, {request.path.at(4)}, 0);
   TRY(tally.count());
@@ -351,14 +365,21 @@ class LabelSets {
 
  private:
   [[nodiscard]] bool is_too_large() const {
-    return sets_.size() > kLabelSetsMax + streams_.size() || bytes_ > kLabelBytesMax;
+    return sets_.size() > kLabelSetsMax + streams_.size() ||
+           bytes_ > std::min(kLabelBytesMax, reader_.memory().limit() / 8);
   }
 
   void insert(Labels labels) {
     std::erase_if(labels, [this](const auto& label) { return left_out_.contains(label.first); });
     const auto [set, is_new] = sets_.insert(std::move(labels));
     if (!is_new) return;
-    for (const auto& [name, value] : *set) bytes_ += sizeof(Field) + name.size() + value.size();
+    std::size_t bytes = 0;
+    for (const auto& [name, value] : *set) {
+      bytes_ += sizeof(Field) + name.size() + value.size();
+      bytes += name.size() + value.size() + reply_memory(name) + reply_memory(value);
+    }
+    // The reader ends the scan after a refusal.
+    static_cast<void>(charge_.add(bytes));
   }
 
   // Returns false if only the label `stream` is left.
@@ -370,6 +391,7 @@ class LabelSets {
     for (const auto& [name, found] : candidates) most = std::max(most, found.size());
     for (const auto& [name, found] : candidates) {
       if (2 * found.size() <= most) continue;
+      if (!reader_.memory().add(reply_memory(name))) return false;
       left_out_.insert(name);
       reader_.warnings().insert(fmt::format(
           "{} left out because there are too many series; use a shorter range or a narrower "
@@ -377,6 +399,7 @@ class LabelSets {
           left_out_.size() <= kNamedMax ? "the label " + name + " is" : "further labels are"));
     }
     bytes_ = 0;
+    charge_.clear();
     for (const Labels& labels : std::exchange(sets_, {})) insert(labels);
     return !candidates.empty();
   }
@@ -384,13 +407,15 @@ class LabelSets {
   LokiReader& reader_;
   std::set<Labels> sets_;
   std::size_t bytes_ = 0;
+  net::MemoryCharge charge_{reader_.memory()};
   std::set<std::string> streams_;
   std::set<std::string> left_out_;
 };
 
 Result<std::string> series(LokiReader& reader) {
   Request& request = reader.exchange().request();
-  TRY(take_loki_parameters(request, {"match[]", "match", "query", "start", "end", "since"}));
+  TRY(take_loki_parameters(request, reader.memory(),
+                           {"match[]", "match", "query", "start", "end", "since"}));
   TRY_ASSIGN(range, loki_bounds(request));
   std::set<std::string> selectors;
   for (const auto& [name, value] : request.parameters) {
@@ -399,7 +424,7 @@ Result<std::string> series(LokiReader& reader) {
   if (selectors.empty()) selectors.emplace();
   LabelSets sets(reader);
   for (const std::string& selector : selectors) {
-    TRY_ASSIGN(query, log_query(reader.client(), selector));
+    TRY_ASSIGN(query, log_query(reader, selector));
     TRY(sets.add({.query = std::move(query), .range = range}));
   }
   std::vector<std::vector<Field>> all;
@@ -411,7 +436,8 @@ Result<std::string> series(LokiReader& reader) {
 }
 
 Result<std::string> detected_labels(LokiReader& reader) {
-  TRY(take_loki_parameters(reader.exchange().request(), {"query", "start", "end", "since"}));
+  TRY(take_loki_parameters(reader.exchange().request(), reader.memory(),
+                           {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader));
   LabelSets sets(reader);
   TRY(sets.add(scope));
@@ -425,7 +451,8 @@ Result<std::string> detected_labels(LokiReader& reader) {
 // ---------------------------------------------------------------- sizes
 
 Result<std::string> stats(LokiReader& reader) {
-  TRY(take_loki_parameters(reader.exchange().request(), {"query", "start", "end", "since"}));
+  TRY(take_loki_parameters(reader.exchange().request(), reader.memory(),
+                           {"query", "start", "end", "since"}));
   TRY_ASSIGN(scope, scope_of(reader));
   LineTally tally(reader, scope, {"stream"}, 0);
   TRY(tally.measure());
@@ -506,7 +533,8 @@ Result<std::string> volume(LokiReader& reader) {
   constexpr TimeUs kPointsMax = 11'000;
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(
-      request, {"query", "start", "end", "since", "limit", "step", "targetLabels", "aggregateBy"}));
+      request, reader.memory(),
+      {"query", "start", "end", "since", "limit", "step", "targetLabels", "aggregateBy"}));
   TRY_ASSIGN(scope, scope_of(reader));
   TRY_ASSIGN(by, volume_grouping(request));
   TRY_ASSIGN(limit, request.number("limit"));
@@ -532,7 +560,8 @@ Result<std::string> fields(LokiReader& reader) {
   constexpr std::uint64_t kResults = 1'000;
   Request& request = reader.exchange().request();
   TRY(take_loki_parameters(
-      request, {"query", "start", "end", "since", "line_limit", "limit", "field_limit", "step"}));
+      request, reader.memory(),
+      {"query", "start", "end", "since", "line_limit", "limit", "field_limit", "step"}));
   TRY_ASSIGN(scope, scope_of(reader));
   TRY(loki_step(request, scope.range));
   TRY_ASSIGN(limit, loki_count(request, request.parameter("limit") ? "limit" : "field_limit"));
@@ -541,7 +570,7 @@ Result<std::string> fields(LokiReader& reader) {
   std::vector<LokiRow> rows;
   rows.reserve(lines.size());
   for (LokiLine& line : lines) rows.push_back(std::move(line.row));
-  std::vector<DetectedField> found = detected_fields(rows);
+  TRY_ASSIGN(found, detected_fields(rows, reader.memory()));
   if (request.path.back() != "values") {
     keep_first(reader, limit, kResults, found);
     return loki_detected_fields(found);
@@ -566,14 +595,14 @@ Result<std::string> answer(const Backend& backend, LokiReader& reader) {
   // The status of a Loki without its pattern ingester.
   if (what == "patterns") return fail(Errc::kNotFound, "pattern detection is not supported");
   if (what != "status") return fields(reader);
-  TRY(take_loki_parameters(request, {}));
+  TRY(take_loki_parameters(request, reader.memory(), {}));
   return loki_build_info(backend.stat(reader.exchange().caller()).version());
 }
 
 }  // namespace
 
 Replied answer_loki_index(const Backend& backend, Exchange& exchange) {
-  LokiReader reader(backend.client, exchange);
+  LokiReader reader(backend.client, exchange, backend.memory);
   return reader.reply(answer(backend, reader));
 }
 

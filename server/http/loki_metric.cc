@@ -143,7 +143,8 @@ Result<std::vector<LokiSeries>> loki_metric(const Backend& backend, Exchange& ex
   CHECK(query.metric != nullptr);
   const MetricSteps steps{.start = range.start, .end = range.end, .step = step};
   LokiSampler sampler(backend.client, exchange, steps, warnings);
-  return evaluate_metric(*query.metric, steps, std::bind_front(&LokiSampler::add, &sampler));
+  return evaluate_metric(*query.metric, steps, std::bind_front(&LokiSampler::add, &sampler),
+                         {.memory = &backend.memory});
 }
 
 }  // namespace lignum::server::http

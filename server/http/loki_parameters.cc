@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "net/text/quantity_text.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/loki_replies.h"
@@ -75,7 +76,7 @@ std::optional<TimeNs> parse_timestamp(const std::string& text) {
   return std::llround(*seconds * 1e3) * 1'000'000;
 }
 
-Result<void> take_form(Request& request) {
+Result<void> take_form(Request& request, net::MemoryMeter& memory) {
   if (request.method != "POST" || request.body.empty()) return {};
   const std::string type = request.media_type();
   if (!type.empty() && type != "application/x-www-form-urlencoded") {
@@ -83,9 +84,12 @@ Result<void> take_form(Request& request) {
                                                 "application/x-www-form-urlencoded",
                                                 type));
   }
-  TRY_ASSIGN(body, take_content(request, HttpDoor::kHeaderBytesMax));
+  Content content(memory);
+  TRY_ASSIGN(body, content.decode(request, HttpDoor::kHeaderBytesMax));
+  // Each parameter is a pair of strings in two vectors.
+  TRY(memory.add(4 * body.size() + 256 * static_cast<std::size_t>(std::ranges::count(body, '&'))));
   Request form;
-  TRY(set_target(form, "/?" + body));
+  TRY(set_target(form, "/?" + std::string(body)));
   request.parameters.insert(request.parameters.begin(), form.parameters.begin(),
                             form.parameters.end());
   return {};
@@ -93,11 +97,12 @@ Result<void> take_form(Request& request) {
 
 }  // namespace
 
-Result<void> take_loki_parameters(Request& request, std::initializer_list<std::string_view> known) {
+Result<void> take_loki_parameters(Request& request, net::MemoryMeter& memory,
+                                  std::initializer_list<std::string_view> known) {
   if (request.header("accept").contains("parquet")) {
     return fail(Errc::kUnsupported, "Accept: Parquet is not supported; use application/json");
   }
-  TRY(take_form(request));
+  TRY(take_form(request, memory));
   std::erase_if(request.parameters, [](const auto& parameter) { return parameter.second.empty(); });
   // Request::parameter returns the last value.
   std::ranges::reverse(request.parameters);

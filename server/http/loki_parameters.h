@@ -10,6 +10,7 @@
 #include <optional>
 #include <string_view>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/loki_replies.h"
 #include "server/http/request.h"
@@ -28,7 +29,7 @@ struct TimestampRange {
 // Prepares a request for the functions below and for Request::parameter: adds the parameters of a
 // form in the body, and drops empty ones. Of a repeated parameter the first value counts. Refuses
 // parameters that are not `known`; kUnsupported for a body or a reply in another format.
-[[nodiscard]] Result<void> take_loki_parameters(Request& request,
+[[nodiscard]] Result<void> take_loki_parameters(Request& request, net::MemoryMeter& memory,
                                                 std::initializer_list<std::string_view> known);
 
 // Nanoseconds, seconds (up to ten digits, or with a fraction) or RFC 3339. The default is now.

@@ -1,10 +1,7 @@
 #include "server/http/loki_range.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <functional>
@@ -22,6 +19,7 @@
 #include "net/query/query.h"
 #include "net/reading/event_time_tail.h"
 #include "net/reading/stream_choice.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
@@ -58,11 +56,10 @@ TimeNs loki_timestamp(const ReadRecord& record) {
 Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
                                       const LokiRange& range) {
   TRY_ASSIGN(streams, loki_streams(client, query));
-  // Records with a time in the future are in the log already.
-  const TimeUs since = first_append_of(std::min(range.start, wall_time()));
-  TailOptions options{.streams = std::move(streams),
-                      .start = {.kind = TailStart::Kind::kTime, .time = since},
-                      .skip_gaps = true};
+  TailOptions options{
+      .streams = std::move(streams),
+      .start = {.kind = TailStart::Kind::kTime, .time = range.start, .by_event_time = true},
+      .skip_gaps = true};
   TRY_ASSIGN(wanted, query::Query::parse(query.query));
   wanted.apply_to(options);
   TRY(restrict_to(event_range_text(divide_up(range.start, 1000), divide_up(range.end, 1000)),
@@ -77,8 +74,8 @@ LokiRange event_times_of(const TimestampRange& range) {
           .end = divide_up(range.end, kNanosPerMs) * 1000};
 }
 
-Result<LokiQuery> loki_query(Client& client, std::string_view text) {
-  TRY_ASSIGN(query, read_logql(text));
+Result<LokiQuery> loki_query(Client& client, std::string_view text, net::MemoryMeter& memory) {
+  TRY_ASSIGN(query, read_logql(text, memory));
   if (query.stream_conditions.empty()) return query;
   TRY_ASSIGN(known, client.list_streams());
   std::vector<std::string> names;
@@ -109,19 +106,12 @@ Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& qu
   return client.tail(std::move(options));
 }
 
-std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record) {
+std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,
+                                  net::MemoryMeter& memory) {
   LokiRow row{.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},
-              .labels = LokiLabels(record)};
-  if (!query.run_stages(row)) return std::nullopt;
+              .labels = LokiLabels(record, memory)};
+  if (!query.run_stages(row) || !memory.check()) return std::nullopt;
   return LokiLine{.time = loki_timestamp(record), .row = std::move(row)};
-}
-
-std::size_t loki_line_bytes(const LokiLine& line) {
-  std::size_t bytes = line.row.line.size();
-  for (const LokiLabel& label : line.row.labels.all()) {
-    bytes += label.name.size() + label.value.size();
-  }
-  return bytes;
 }
 
 Result<void> LokiReader::drain(Tail& tail, const std::function<bool(const Tail::Item&)>& visit) {
@@ -131,7 +121,9 @@ Result<void> LokiReader::drain(Tail& tail, const std::function<bool(const Tail::
     if (auto text = unreadable_text(item); text && warnings_.insert(*std::move(text)).second) {
       gaps_.push_back(std::get<Gap>(item));
     }
-    if (std::holds_alternative<Tail::End>(item) || !visit(item)) return {};
+    const bool ends = std::holds_alternative<Tail::End>(item) || !visit(item);
+    TRY(memory_.check());
+    if (ends) return {};
   }
   return fail(Errc::kUnavailable,
               "the node stopped before the answer was complete; ask another node");
@@ -145,38 +137,30 @@ Result<void> LokiReader::each_line(const LokiQuery& query, const Selection& sele
     const TimeNs time = loki_timestamp(record);
     const bool wanted = time >= selection.range.start && time < selection.range.end &&
                         (!selection.filter || selection.filter(record)) &&
-                        (query.stages.empty() || loki_line(query, record));
+                        (query.stages.empty() || loki_line(query, record, memory_));
     return wanted ? std::optional(nanos_of(record)) : std::nullopt;
   };
-  TRY_ASSIGN(tail,
-             EventTimeTail::open(
-                 client_, std::move(options),
-                 {.newest_first = selection.backward, .limit = selection.limit, .nanos = nanos},
-                 wall_time()));
+  TRY_ASSIGN(tail, EventTimeTail::open(client_, std::move(options),
+                                       {.newest_first = selection.backward,
+                                        .limit = selection.limit,
+                                        .nanos = nanos,
+                                        .memory = &memory_},
+                                       wall_time()));
   return drain(*tail, [&](const Tail::Item& item) {
     const auto* const record = std::get_if<ReadRecord>(&item);
-    auto line = record == nullptr ? std::nullopt : loki_line(query, *record);
+    auto line = record == nullptr ? std::nullopt : loki_line(query, *record, memory_);
     return !line || visit(*std::move(line));
   });
 }
 
 Result<std::vector<LokiLine>> LokiReader::lines(const LokiQuery& query, Selection selection,
                                                 TimeNs interval) {
-  constexpr std::size_t kLinesBytesMax = std::size_t{64} << 20;
   const std::optional<std::uint64_t> limit = selection.limit;
   if (interval > 0) selection.limit.reset();
   std::vector<LokiLine> found;
-  std::size_t bytes = 0;
   TRY(each_line(query, selection, [&](LokiLine line) {
     if (!found.empty() && std::abs(line.time - found.back().time) < interval) return true;
-    if (bytes >= kLinesBytesMax) {
-      warnings_.insert(
-          fmt::format("the result was cut after {} lines because they exceed {} MiB; "
-                      "continue at the timestamp of the last one",
-                      found.size(), kLinesBytesMax >> 20U));
-      return false;
-    }
-    bytes += loki_line_bytes(line);
+    if (!memory_.add(reply_memory(line))) return false;
     found.push_back(std::move(line));
     return found.size() != limit;
   }));

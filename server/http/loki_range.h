@@ -2,7 +2,6 @@
 
 // The records that a request of Loki's API selects, and the lines that it gets for them.
 
-#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
@@ -33,7 +33,8 @@ struct LokiRange {
 [[nodiscard]] LokiRange event_times_of(const TimestampRange& range);
 
 // read_logql(), for the streams that exist now.
-[[nodiscard]] Result<LokiQuery> loki_query(Client& client, std::string_view text);
+[[nodiscard]] Result<LokiQuery> loki_query(Client& client, std::string_view text,
+                                           net::MemoryMeter& memory);
 
 // Names of the existing streams that a query selects.
 [[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query);
@@ -51,17 +52,18 @@ struct LokiReading {
                                                            const LokiRange& range,
                                                            LokiReading reading);
 
-// Runs the stages of the query. Returns nothing if the line does not match.
-[[nodiscard]] std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record);
-// The size of its text and labels.
-[[nodiscard]] std::size_t loki_line_bytes(const LokiLine& line);
+// Runs the stages of the query. Returns nothing if the line does not match, or if `memory` has
+// refused a charge.
+[[nodiscard]] std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,
+                                                net::MemoryMeter& memory);
 
 // Reads for one request, and collects what its reply has to say about missing data. Used by the
 // thread of the request; every method blocks.
 class LokiReader {
  public:
-  // Both outlive it.
-  LokiReader(Client& client, Exchange& exchange) : client_(client), exchange_(exchange) {}
+  // The arguments outlive it. Its methods fail once `memory` has refused a charge.
+  LokiReader(Client& client, Exchange& exchange, net::MemoryMeter& memory)
+      : client_(client), exchange_(exchange), memory_(memory) {}
 
   struct Selection {
     TimestampRange range;
@@ -74,8 +76,8 @@ class LokiReader {
   // Passes the matching lines to `visit` in the order of their timestamps, until it returns false.
   [[nodiscard]] Result<void> each_line(const LokiQuery& query, const Selection& selection,
                                        const std::function<bool(LokiLine)>& visit);
-  // Returns the first `selection.limit` lines that are at least `interval` apart. Stops with a
-  // warning when they exceed 64 MiB.
+  // Returns the first `selection.limit` lines that are at least `interval` apart. They and their
+  // reply are charged until the request ends.
   [[nodiscard]] Result<std::vector<LokiLine>> lines(const LokiQuery& query, Selection selection,
                                                     TimeNs interval = 0);
   // Has the nodes count the records that match, without the stages of the query.
@@ -88,6 +90,7 @@ class LokiReader {
 
   [[nodiscard]] Client& client() { return client_; }
   [[nodiscard]] Exchange& exchange() { return exchange_; }
+  [[nodiscard]] net::MemoryMeter& memory() { return memory_; }
   // Sentences about what the answer lacks, including one for each of gaps().
   [[nodiscard]] std::set<std::string>& warnings() { return warnings_; }
   // The lost or damaged records that were met.
@@ -99,6 +102,7 @@ class LokiReader {
 
   Client& client_;
   Exchange& exchange_;
+  net::MemoryMeter& memory_;
   std::set<std::string> warnings_;
   std::vector<Gap> gaps_;
 };

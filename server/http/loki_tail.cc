@@ -20,6 +20,7 @@
 #include "net/client/tail_cursor.h"
 #include "net/query/query.h"
 #include "net/reading/pattern_tail.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
@@ -80,9 +81,14 @@ Result<std::vector<LokiLine>> earlier_lines(LokiReader& reader, const LokiQuery&
 // `delay` ago, so that late lines can be sorted in.
 class LiveSender {
  public:
-  // The socket outlives it.
-  LiveSender(WebSocket& socket, LabelStyle style, std::chrono::seconds delay)
-      : socket_(socket), style_(style), delay_(std::chrono::nanoseconds(delay).count()) {}
+  // The socket and the meter outlive it.
+  LiveSender(WebSocket& socket, LabelStyle style, std::chrono::seconds delay,
+             net::MemoryMeter& memory)
+      : socket_(socket),
+        style_(style),
+        delay_(std::chrono::nanoseconds(delay).count()),
+        charge_(memory),
+        held_bytes_max_(std::min(kHeldBytesMax, memory.limit() / 16)) {}
 
   // Blocks until the client is gone or the tail ends.
   void run(Tail& tail, const LokiQuery& query) {
@@ -96,10 +102,13 @@ class LiveSender {
         send_due(0);
         return socket_.close(item ? "the node is stopping" : item.error().message());
       }
-      take(*item, query);
+      if (const auto taken = take(*item, query); !taken) {
+        send_due(0);
+        return socket_.close(taken.error().message());
+      }
       if (std::holds_alternative<Tail::Idle>(*item) || ++items == kItemsPerMessage ||
-          bytes_ > kHeldBytesMax) {
-        send_due(kHeldBytesMax / 2);
+          charge_.bytes() > held_bytes_max_) {
+        send_due(held_bytes_max_ / 2);
         items = 0;
       }
     }
@@ -111,27 +120,30 @@ class LiveSender {
   // Beyond it lines are sent before they are due.
   static constexpr std::size_t kHeldBytesMax = std::size_t{16} << 20;
 
-  void take(const Tail::Item& item, const LokiQuery& query) {
+  Result<void> take(const Tail::Item& item, const LokiQuery& query) {
     if (const auto* const gap = std::get_if<Gap>(&item); gap && query.selects(gap->stream)) {
       send_gap(*gap);
     }
     const auto* const record = std::get_if<ReadRecord>(&item);
-    auto line = record == nullptr ? std::nullopt : loki_line(query, *record);
-    if (!line) return;
-    bytes_ += sizeof(LokiLine) + loki_line_bytes(*line);
+    auto line = record == nullptr ? std::nullopt : loki_line(query, *record, charge_.meter());
+    if (!line) return charge_.meter().check();
+    TRY(charge_.add(reply_memory(*line)));
     const TimeNs due = std::min(line->time, wall_time() * 1000) + delay_;
     held_.emplace(due, *std::move(line));
+    return {};
   }
 
   // Sends the lines that are due, and as many others as it takes to hold at most `bytes_max`.
   void send_due(std::size_t bytes_max) {
     const TimeNs now = wall_time() * 1000;
     std::vector<LokiLine> lines;
-    while (!held_.empty() && (held_.begin()->first <= now || bytes_ > bytes_max)) {
+    std::size_t bytes = charge_.bytes();
+    while (!held_.empty() && (held_.begin()->first <= now || bytes > bytes_max)) {
       lines.push_back(std::move(held_.extract(held_.begin()).mapped()));
-      bytes_ -= sizeof(LokiLine) + loki_line_bytes(lines.back());
+      bytes -= reply_memory(lines.back());
     }
     if (!lines.empty()) socket_.send(loki_live_lines(lines, style_));
+    static_cast<void>(charge_.set(bytes));
   }
 
   WebSocket& socket_;
@@ -139,7 +151,8 @@ class LiveSender {
   const TimeNs delay_;
   // By the time at which they are due.
   std::multimap<TimeNs, LokiLine> held_;
-  std::size_t bytes_ = 0;
+  net::MemoryCharge charge_;
+  const std::size_t held_bytes_max_;
 };
 
 }  // namespace
@@ -148,7 +161,8 @@ Replied follow_loki_lines(const Backend& backend, Exchange& exchange) {
   // Lines that exist already may have a timestamp in the future.
   constexpr TimeNs kLastTimestamp = TimeNs{1} << 62U;
   Request& request = exchange.request();
-  TRY(take_loki_parameters(request, {"query", "start", "since", "limit", "delay_for"}));
+  TRY(take_loki_parameters(request, backend.memory,
+                           {"query", "start", "since", "limit", "delay_for"}));
   TRY_ASSIGN(start, loki_time(request, "start"));
   TRY_ASSIGN(since, loki_duration(request, "since"));
   if (!request.parameter("start")) {
@@ -156,23 +170,25 @@ Replied follow_loki_lines(const Backend& backend, Exchange& exchange) {
   }
   TRY_ASSIGN(limit, loki_line_limit(request, "limit"));
   TRY_ASSIGN(delay, delay_of(request));
-  TRY_ASSIGN(query, loki_query(backend.client, request.parameter("query").value_or("")));
+  TRY_ASSIGN(query,
+             loki_query(backend.client, request.parameter("query").value_or(""), backend.memory));
   if (query.metric) return fail(Errc::kInvalidArgument, "only lines can be followed, not numbers");
-  const Follower follower;
-  TRY(follower.check());
   TRY_ASSIGN(tail, open_live_tail(backend.client, query));
-  LokiReader reader(backend.client, exchange);
+  LokiReader reader(backend.client, exchange, backend.memory);
   TRY_ASSIGN(earlier,
              earlier_lines(reader, query, *tail,
                            {.range = {.start = start, .end = kLastTimestamp}, .limit = limit}));
   TRY_ASSIGN(socket, WebSocket::accept(exchange));
   const LabelStyle style = label_style(request);
-  LiveSender sender(*socket, style, delay);
+  LiveSender sender(*socket, style, delay, backend.memory);
   for (const Gap& gap : reader.gaps()) sender.send_gap(gap);
+  std::size_t earlier_bytes = 0;
+  for (const LokiLine& line : earlier) earlier_bytes += reply_memory(line);
   if (!earlier.empty()) {
     socket->send(
         loki_with_warnings(loki_live_lines(std::exchange(earlier, {}), style), reader.warnings()));
   }
+  backend.memory.remove(earlier_bytes);
   sender.run(*tail, query);
   return std::nullopt;
 }

@@ -1,4 +1,4 @@
-// What monitoring asks for: health, readiness and the metrics for Prometheus.
+// What monitoring asks for: the state of the cluster, and the metrics for Prometheus.
 
 #include <fmt/format.h>
 #include <prometheus/client_metric.h>
@@ -10,9 +10,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <set>
 #include <sstream>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -33,45 +33,6 @@
 #include "storage/format/utf8.h"
 
 namespace lignum::server::http {
-
-Replied show_alive(const Backend& /*backend*/, Exchange& /*exchange*/) {
-  return Reply{.type = "text/plain", .body = "ok\n"};
-}
-
-Replied show_ready(const Backend& backend, Exchange& exchange) {
-  TRY(exchange.request().check_parameters({"verbose"}));
-  TRY_ASSIGN(verbose, exchange.request().flag("verbose"));
-  const Need login{.right = Right::kLogin};
-  // Whoever asks for details learns that they need a login; others get none.
-  if (verbose) TRY(backend.gate.check(exchange.caller(), login, Rules::kNewest));
-  const bool details = backend.gate.check(exchange.caller(), login, Rules::kKnown).has_value();
-  const Caller node = Caller::node();
-  wire::Request request;
-  request.mutable_routing();
-  const wire::Response response = backend.ask_node(node, std::move(request));
-  std::set<std::uint32_t> led;
-  for (const wire::GroupRoute& route : response.routing().groups()) {
-    if (route.has_leader()) led.insert(route.group());
-  }
-  if (response.routing().has_meta_leader()) led.insert(0);
-  std::string text;
-  bool ready = true;
-  for (const wire::GroupStatus& group : backend.stat(node).groups()) {
-    std::string state = "ok";
-    if (!group.damage().empty()) {
-      state = "damaged: " + group.damage();
-    } else if (!led.contains(group.group())) {
-      state = "has no leader";
-    } else if (!group.trouble().empty()) {
-      state = group.trouble();
-    }
-    ready = ready && state == "ok";
-    if (verbose || (details && state != "ok"))
-      text += fmt::format("group {}: {}\n", group.group(), state);
-  }
-  text += ready ? "ready\n" : "not ready\n";
-  return Reply{.status = ready ? 200U : 503U, .type = "text/plain", .body = std::move(text)};
-}
 
 Replied show_cluster(const Backend& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
@@ -198,6 +159,33 @@ void add_rejections(Families& out, const Rejections& rejections) {
               static_cast<double>(rejections.rate_limited_requests.load()));
 }
 
+void add_pools(Families& out, const wire::StatReply& stat) {
+  using Pool = wire::PoolStatus;
+  const auto add = [&](MetricType type, std::string name, std::string help, auto value) {
+    out.begin(type, std::move(name), std::move(help));
+    for (const Pool& pool : stat.pools()) {
+      out.add(static_cast<double>((pool.*value)()), {{.name = "pool", .value = pool.name()}});
+    }
+  };
+  add(MetricType::Gauge, "pool_size", "Size of the pool; in bytes for memory", &Pool::size);
+  add(MetricType::Gauge, "pool_used", "The part of the pool that is in use", &Pool::used);
+  add(MetricType::Gauge, "pool_waiting", "Requests that wait for the pool now", &Pool::waiting);
+  add(MetricType::Counter, "pool_waits_total", "Requests that had to wait for the pool",
+      &Pool::waits);
+  add(MetricType::Counter, "pool_refusals_total", "Requests that the pool has refused",
+      &Pool::refusals);
+  out.begin(MetricType::Gauge, "pool_user_used", "What the largest users of the pool hold");
+  for (const Pool& pool : stat.pools()) {
+    for (const wire::PoolAccount& account : pool.largest()) {
+      // Addresses would create an unbounded number of series.
+      if (!account.is_user()) continue;
+      out.add(static_cast<double>(account.used()), {{.name = "pool", .value = pool.name()},
+                                                    {.name = "user", .value = account.name()},
+                                                    {.name = "use", .value = account.use()}});
+    }
+  }
+}
+
 void add_certificate(Families& out, const wire::StatReply& stat) {
   const auto gauge = [&](std::string name, std::string help, double value) {
     out.begin(MetricType::Gauge, std::move(name), std::move(help));
@@ -241,20 +229,29 @@ struct StreamLag {
   Labels labels;
   std::uint64_t records = 0;
   TimeUs time_us = 0;
+  // Without any commit the two values above mean nothing.
+  bool committed = false;
+  // A shard has records but no commit, so the real lag may be larger.
+  bool partial = false;
 };
 
-// Leaves out streams without a commit, and those with a shard that cannot be asked: a part of the
-// lag would look like progress.
-void collect_lags(const ConsumerGroup& group, std::vector<StreamLag>& lags) {
+// Leaves out streams with a shard that cannot be asked: a part of the lag would look like progress.
+// Streams that the caller may not see are added up under an empty name.
+void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
+                  std::vector<StreamLag>& lags) {
+  const auto name_of = [&is_visible](const ConsumerGroup::Shard& shard) {
+    return is_visible(shard.stream) ? shard.stream : std::string();
+  };
   std::map<std::string, StreamLag> by_stream;
   for (const ConsumerGroup::Shard& shard : group.shards) {
-    if (!shard.committed) continue;
-    StreamLag& lag = by_stream[shard.stream];
+    StreamLag& lag = by_stream[name_of(shard)];
+    lag.committed = lag.committed || shard.committed.has_value();
+    lag.partial = lag.partial || (!shard.committed && shard.next > shard.start);
     lag.records += shard.lag_records;
     lag.time_us = std::max(lag.time_us, shard.lag_us);
   }
   for (const ConsumerGroup::Shard& shard : group.shards) {
-    if (shard.unavailable) by_stream.erase(shard.stream);
+    if (shard.unavailable) by_stream.erase(name_of(shard));
   }
   for (auto& [stream, lag] : by_stream) {
     lag.labels = {label_of(group), {.name = "stream", .value = stream}};
@@ -270,6 +267,10 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
                          return group.group() == kMetaGroup.value() && group.role() == "leader";
                        });
   const ConsumerLags::Groups groups = reports ? backend.consumers.groups() : nullptr;
+  const StreamFilter is_visible = [&](std::string_view stream) {
+    const Need need{.right = Right::kAnyRight, .name = std::string(stream)};
+    return backend.gate.check(caller, need, Rules::kKnown).has_value();
+  };
   bool known = groups != nullptr;
   std::vector<StreamLag> lags;
   out.begin(MetricType::Gauge, "consumer_members", "Members of the consumer group");
@@ -278,17 +279,22 @@ void add_consumers(Families& out, const Backend& backend, const Caller& caller,
     const Need need{.right = Right::kGroup, .name = group.name};
     if (!backend.gate.check(caller, need, Rules::kKnown)) continue;
     out.add(static_cast<double>(group.members.size()), {label_of(group)});
-    collect_lags(group, lags);
+    collect_lags(group, is_visible, lags);
     known = known && std::ranges::none_of(group.shards, [](const ConsumerGroup::Shard& shard) {
               return shard.unavailable.has_value();
             });
   }
+  out.begin(MetricType::Gauge, "consumer_lag_partial",
+            "1 if a shard has records but no committed offset, so that the lag is a lower bound");
+  for (const StreamLag& lag : lags) out.add(lag.partial ? 1 : 0, lag.labels);
+  known = known && std::ranges::none_of(lags, &StreamLag::partial);
+  std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
   out.begin(MetricType::Gauge, "consumer_lag_records", "Records after the committed offsets");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_seconds", "Age of the oldest of these records");
   for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.time_us) / 1e6, lag.labels);
   out.begin(MetricType::Gauge, "consumer_lag_known",
-            "0 if the lag of a consumer group is missing, because a shard cannot be asked");
+            "0 if the lag of a consumer group is missing or partial");
   if (reports) out.add(known ? 1 : 0);
 }
 
@@ -330,6 +336,7 @@ Replied show_metrics(const Backend& backend, Exchange& exchange) {
   out.counter("cpu_seconds_total", "Processor time of the process",
               static_cast<double>(stat.cpu_us()) * kMicrosecond);
   add_rejections(out, backend.rejections);
+  add_pools(out, stat);
   add_certificate(out, stat);
   add_backups(out, stat);
   add_groups(out, stat);

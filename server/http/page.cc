@@ -1,6 +1,5 @@
-#include <string>
+#include <string_view>
 
-#include "server/http/backend.h"
 #include "server/http/exchange.h"
 #include "server/http/routes.h"
 
@@ -22,15 +21,16 @@ extern const char lignum_page_end;  // NOLINT(readability-identifier-naming): a 
 
 namespace lignum::server::http {
 
-Replied show_page(const Backend& /*backend*/, Exchange& /*exchange*/) {
+Reply show_page() {
   return Reply{.type = "text/html; charset=utf-8",
-               .body = std::string(&lignum_page, &lignum_page_end),
+               .body = {},
                .headers = {{"Cache-Control", "no-cache"},
                            {"X-Content-Type-Options", "nosniff"},
                            {"Content-Security-Policy",
                             "default-src 'none'; style-src 'unsafe-inline'; script-src "
                             "'unsafe-inline'; connect-src 'self'; img-src data:; frame-ancestors "
-                            "'none'"}}};
+                            "'none'"}},
+               .static_body = std::string_view(&lignum_page, &lignum_page_end)};
 }
 
 }  // namespace lignum::server::http

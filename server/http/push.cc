@@ -24,6 +24,7 @@
 #include "net/client/record_fields.h"
 #include "net/intake/record_intake.h"
 #include "net/proto/client.pb.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -191,6 +192,8 @@ void stamp(const std::optional<std::string>& tenant, SentRecord& sent) {
   if (tenant) set_tenant(*tenant, sent.record);
   if (!sent.time_ns || *sent.time_ns < 0) return;
   std::vector<Field>& fields = sent.record.fields;
+  // Doubling would take memory that is not charged.
+  fields.reserve(fields.size() + 1);
   fields.insert(fields.begin(), {.name = std::string(net::kNanosHeader),
                                  .value = std::to_string(*sent.time_ns % kPerMs)});
 }
@@ -273,12 +276,7 @@ AppendRun::Outcome append_repeatable(const Backend& backend, const Streams& stre
 // of its lines, as far as this node remembers them.
 AppendRun::Outcome append_sent(const Backend& backend, const Streams& streams, SentBatch batch,
                                RecentLines* recent) {
-  std::uint64_t bytes = 0;
-  for (SentRecord& sent : batch.records) {
-    make_room(sent.record);
-    bytes += bytes_of(sent.record);
-  }
-  backend.charge_write(bytes);
+  for (SentRecord& sent : batch.records) make_room(sent.record);
   AppendRun::Outcome outcome =
       batch.repeatable ? append_repeatable(backend, streams, std::move(batch.records), recent)
                        : append_new(backend, std::move(batch.records));
@@ -364,15 +362,21 @@ Result<std::optional<std::string>> chosen_stream(const Request& request) {
 }
 
 using ReadBody = Result<SentBatch> (*)(std::string_view body, Encoding encoding,
-                                       std::optional<std::string_view> stream);
+                                       std::optional<std::string_view> stream,
+                                       net::MemoryMeter& memory);
 
-Result<SentBatch> read_request(Request& request, Encoding encoding, ReadBody read) {
+Result<SentBatch> read_request(const Request& request, Encoding encoding, ReadBody read,
+                               net::MemoryMeter& memory) {
   TRY(request.check_parameters({}));
   TRY_ASSIGN(stream, chosen_stream(request));
   TRY_ASSIGN(tenant, writing_tenant(request));
-  TRY_ASSIGN(body, take_content(request, HttpDoor::kBodyBytesMax));
-  auto batch = read(body, encoding, stream);
+  Content content(memory);
+  TRY_ASSIGN(body, content.decode(request, HttpDoor::kBodyBytesMax));
+  auto batch = read(body, encoding, stream, memory);
   if (batch) {
+    // For the two fields of stamp().
+    const std::size_t stamp_bytes = 2 * (sizeof(Field) + tenant.value_or("").size());
+    TRY(memory.add(batch->records.size() * stamp_bytes));
     for (SentRecord& sent : batch->records) stamp(tenant, sent);
   }
   if (batch || encoding == Encoding::kJson || !body.starts_with('{')) return batch;
@@ -387,14 +391,21 @@ struct PushOutcome {
   // Otherwise all records are appended, except for these. `trouble` says why.
   std::uint64_t rejected = 0;
   std::string trouble{};
+  // Set if the user is above its write rate. Nothing was appended.
+  std::optional<Reply> refusal{};
 };
 
-PushOutcome append_push(const Backend& backend, Exchange& exchange, Result<SentBatch> batch,
-                        RecentLines* recent) {
+PushOutcome append_push(const Backend& backend, Exchange& exchange, Encoding encoding,
+                        ReadBody read, RecentLines* recent) {
+  auto batch = backend.parse_body(
+      [&] { return read_request(exchange.request(), encoding, read, backend.memory); });
   if (!batch) return {.error = batch.error()};
   backend.rejections.invalid_records += batch->refused;
   const auto streams = resolve_streams(backend, exchange, *batch);
   if (!streams) return {.error = streams.error()};
+  std::uint64_t bytes = 0;
+  for (const SentRecord& sent : batch->records) bytes += quota_bytes_of(sent.record);
+  if (auto refusal = backend.admit_write(bytes)) return {.refusal = std::move(refusal)};
   PushOutcome outcome{.rejected = batch->refused, .trouble = batch->trouble};
   const AppendRun::Outcome appended = append_sent(backend, *streams, *std::move(batch), recent);
   outcome.error = appended.error;
@@ -406,8 +417,8 @@ PushOutcome append_push(const Backend& backend, Exchange& exchange, Result<SentB
 
 Replied take_otlp_logs(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(encoding, otlp_encoding(exchange.request()));
-  const PushOutcome outcome = append_push(
-      backend, exchange, read_request(exchange.request(), encoding, read_otlp_logs), nullptr);
+  const PushOutcome outcome = append_push(backend, exchange, encoding, read_otlp_logs, nullptr);
+  if (outcome.refusal) return outcome.refusal;
   Reply reply;
   if (outcome.error) {
     reply = reply_to(*outcome.error);
@@ -433,8 +444,9 @@ Replied take_loki_push(const Backend& backend, Exchange& exchange) {
       request.codings("content-encoding") == std::vector<std::string>{"snappy"}) {
     std::erase_if(request.headers, [](const auto& it) { return it.first == "content-encoding"; });
   }
-  const PushOutcome outcome = append_push(
-      backend, exchange, read_request(request, encoding, read_loki_push), &backend.recent_lines);
+  const PushOutcome outcome =
+      append_push(backend, exchange, encoding, read_loki_push, &backend.recent_lines);
+  if (outcome.refusal) return outcome.refusal;
   if (outcome.error) return failed_append(*outcome.error, outcome.appended);
   if (outcome.rejected == 0) return Reply{.status = 204};
   // As Loki does: what is valid is stored, the rest is refused.

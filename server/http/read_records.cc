@@ -30,7 +30,9 @@
 #include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
 #include "net/text/time_zone.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/http/backend.h"
@@ -38,6 +40,7 @@
 #include "server/http/gate.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server::http {
 
@@ -56,9 +59,9 @@ std::vector<std::string> split(std::string_view names) {
 Result<std::optional<TimeUs>> time_of(const Request& request, std::string_view name, TimeUs now) {
   const auto text = request.parameter(name);
   if (!text) return std::nullopt;
-  const auto zone_name = request.parameter("tz");
-  TRY_ASSIGN(zone, zone_name ? TimeZone::named(*zone_name) : TimeZone::local());
-  const auto time = parse_time(*text, now, zone);
+  const auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
+  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
+  const auto time = parse_time(*text, now, *zone);
   if (time) return *time;
   return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
 }
@@ -95,7 +98,7 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since, Reco
   if (!after.empty()) {
     start = {.kind = TailStart::Kind::kCursor, .cursor = std::move(after)};
   } else if (since) {
-    start = {.kind = TailStart::Kind::kTime, .time = first_append_of(*since)};
+    start = {.kind = TailStart::Kind::kTime, .time = *since};
   } else if (last && *last > 0) {
     start = {.kind = TailStart::Kind::kLast, .count = *last};
   } else if (last || (wish.options.follow && starts == 0)) {
@@ -106,18 +109,20 @@ Result<void> set_start(const Request& request, std::optional<TimeUs> since, Reco
   return {};
 }
 
-Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordWish wish) {
+Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordWish wish,
+                                             net::MemoryMeter& memory) {
   TRY_ASSIGN(oldest, first_creation(client, wish.options.streams));
   ReverseTail::Range range;
   const TailStart& start = wish.options.start;
   if (start.kind == TailStart::Kind::kTime) range.since = start.time;
   if (start.kind == TailStart::Kind::kOffset) range.from = start.offset;
-  return std::make_unique<ReverseTail>(client, std::move(wish.options), range, oldest);
+  return std::make_unique<ReverseTail>(client, std::move(wish.options), range, oldest, memory);
 }
 
 }  // namespace
 
-Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by) {
+Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by,
+                               net::MemoryMeter& memory) {
   RecordWish wish{.names = split(request.path.at(2)), .options = {}};
   if (wish.names.empty()) return fail(Errc::kInvalidArgument, "the address names no stream");
   TailOptions& options = wish.options;
@@ -131,20 +136,22 @@ Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by) {
   TRY(set_shard(request, wish));
   TRY(set_start(request, since, wish));
   const bool resumes = options.start.kind == TailStart::Kind::kCursor;
-  if (reverse && (follow || resumes || request.parameter("last"))) {
+  TRY_ASSIGN(cursor, request.flag("cursor"));
+  if (reverse && (follow || cursor || resumes || request.parameter("last"))) {
     return fail(Errc::kInvalidArgument,
-                "reverse shows what is there now; use it without follow, after and last");
+                "reverse shows what is there now; use it without follow, cursor, after and last");
   }
   std::string text = request.parameter("query").value_or("");
+  TRY(memory.add(query::Query::memory_bound(text)));
   // What is wrong is told of the text that the caller wrote.
   if (const auto valid = query::Query::parse(text); !valid) {
     return fail(Errc::kInvalidArgument, "query: " + valid.error().message());
   }
   if (by == TimeOf::kAppend) {
-    if (since && !resumes) options.start.time = *since;
     options.until = until;
   } else {
     if (!text.empty() && (since || until)) text = "(" + text + ")";
+    options.start.by_event_time = since && !resumes;
     if (since && !resumes) text += " " + since_text(*since);
     if (until) text += " " + until_text(*until);
   }
@@ -153,7 +160,7 @@ Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by) {
   return wish;
 }
 
-Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish) {
+Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish, net::MemoryMeter& memory) {
   const bool pattern = has_pattern(wish.names);
   if (!pattern) {
     wish.options.streams = wish.names;
@@ -177,9 +184,10 @@ Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish) {
     for (const auto& [name, id] : chosen) wish.options.streams.push_back(name);
   }
   if (wish.event_order) {
+    wish.event_order->memory = &memory;
     return EventTimeTail::open(client, std::move(wish.options), *wish.event_order, wall_time());
   }
-  if (wish.reverse) return open_backwards(client, std::move(wish));
+  if (wish.reverse) return open_backwards(client, std::move(wish), memory);
   return client.tail(std::move(wish.options));
 }
 
@@ -193,6 +201,22 @@ constexpr std::size_t kPieceBytes = std::size_t{64} << 10;
 constexpr std::chrono::milliseconds kIdleWait{250};
 // How often an idle client gets a sign of life, and its newest cursor.
 constexpr std::chrono::seconds kSignEvery{10};
+
+// The record as a JSON object, as text while that grows, and in a piece.
+std::size_t json_memory(const ReadRecord& record) {
+  const auto bytes_of = [](std::string_view text) {
+    constexpr std::size_t kMemberBytes = 64;
+    return kMemberBytes + text.size() + 3 * escaped_size(text);
+  };
+  const auto text_of = [](Bytes bytes) {
+    return std::string_view(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  };
+  std::size_t bytes =
+      bytes_of(text_of(record.value)) + bytes_of(text_of(record.key.value_or(Bytes())));
+  for (const FieldView& field : record.fields)
+    bytes += bytes_of(field.name) + bytes_of(field.value);
+  return bytes;
+}
 
 std::string gap_json(const Gap& gap) {
   json::object out;
@@ -225,7 +249,8 @@ void RecordSender::run() {
     if (!item) return fail_with(item.error());
     if (std::holds_alternative<Tail::End>(*item)) break;
     if (const auto* record = std::get_if<ReadRecord>(&*item)) {
-      take(*record);
+      // The tail's cursor is past this record, so the records before it are not sent either.
+      if (const auto taken = take(*record); !taken) return refuse(taken.error());
     } else if (const auto* gap = std::get_if<Gap>(&*item)) {
       take(*gap);
     } else {
@@ -244,7 +269,7 @@ void RecordSender::run() {
 void RecordSender::take(const Gap& gap) {
   if (!piece_.empty()) flush(cursor_before(gap));
   tell("gap", gap_json(gap));
-  if (options_.events || !unreadable_text(gap)) return;
+  if (options_.events) return;
   exchange_.write(fmt::format("{{\"gap\":{}}}\n", gap_json(gap)));
 }
 
@@ -263,12 +288,14 @@ std::string RecordSender::cursor_before(const Gap& gap) const {
   return net::format_cursor(*positions);
 }
 
-void RecordSender::take(const ReadRecord& record) {
+Result<void> RecordSender::take(const ReadRecord& record) {
+  TRY(options_.memory->scratch(json_memory(record)));
   if (options_.events) piece_ += "data: ";
   piece_ += json::serialize(intake::json_record(record));
   piece_ += '\n';
   ++sent_;
   if (piece_.size() >= kPieceBytes) flush(tail_.short_cursor());
+  return {};
 }
 
 void RecordSender::flush(std::string_view cursor) {
@@ -277,6 +304,7 @@ void RecordSender::flush(std::string_view cursor) {
   if (options_.events) piece_ += fmt::format("id: {}\n\n", cursor);
   exchange_.write(piece_);
   piece_.clear();
+  if (piece_.capacity() > 4 * kPieceBytes) piece_.shrink_to_fit();
   signed_at_ = std::chrono::steady_clock::now();
 }
 
@@ -302,6 +330,12 @@ void RecordSender::rest(const Tail::Idle& idle) {
   exchange_.write(fmt::format(": idle\nid: {}\n\n", tail_.short_cursor()));
 }
 
+void RecordSender::refuse(const Error& error) {
+  const std::string body = reply_to(error).body;
+  exchange_.write(options_.events ? fmt::format("event: error\ndata: {}\n", body) : body);
+  options_.events ? exchange_.end() : exchange_.abort();
+}
+
 // Lines end without the last chunk, so that the client knows that something is missing.
 void RecordSender::fail_with(const Error& error) {
   // A node that stops ends the connection, and the client connects to another one.
@@ -319,7 +353,7 @@ void RecordSender::fail_with(const Error& error) {
 Replied give_search_hint(const Backend& backend, Exchange& exchange) {
   const Request& request = exchange.request();
   TRY(request.check_parameters({"query"}));
-  TRY_ASSIGN(wish, record_wish(request, 0, TimeOf::kAppend));
+  TRY_ASSIGN(wish, record_wish(request, 0, TimeOf::kAppend, backend.memory));
   TRY_ASSIGN(query, query::Query::parse(request.parameter("query").value_or("")));
   for (const std::string& name : wish.names) {
     if (has_pattern({name})) continue;
@@ -367,23 +401,22 @@ Result<void> set_order(const Request& request, RecordWish& wish) {
 Replied read_records(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
-                                "order", "follow", "shard", "from", "cursor", "after"}));
+                                "order", "follow", "shard", "from", "cursor", "after", "tz"}));
   const bool events = request.header("accept").contains("text/event-stream");
   if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
   const std::string by = request.parameter("by").value_or("event");
   if (by != "event" && by != "append") {
     return fail(Errc::kInvalidArgument, fmt::format("by: '{}' must be event or append", by));
   }
-  TRY_ASSIGN(wish,
-             record_wish(request, wall_time(), by == "append" ? TimeOf::kAppend : TimeOf::kEvent));
+  TRY_ASSIGN(wish, record_wish(request, wall_time(),
+                               by == "append" ? TimeOf::kAppend : TimeOf::kEvent, backend.memory));
   TRY(set_order(request, wish));
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(cursor, request.flag("cursor"));
-  std::optional<Follower> follower;
-  if (wish.options.follow) follower.emplace();
-  if (follower) TRY(follower->check());
-  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish)));
-  RecordSender(exchange, *tail, {.events = events, .cursor = cursor && !events, .limit = limit})
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish), backend.memory));
+  RecordSender(
+      exchange, *tail,
+      {.events = events, .cursor = cursor && !events, .limit = limit, .memory = &backend.memory})
       .run();
   return std::nullopt;
 }

@@ -12,6 +12,7 @@
 
 #include "net/client/client.h"
 #include "net/reading/event_time_tail.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/exchange.h"
@@ -36,11 +37,13 @@ struct RecordWish {
 enum class TimeOf : std::uint8_t { kEvent, kAppend };
 
 // Reads the names in the path, and the parameters query, since, until, shard, from, last, after,
-// reverse and follow. `now` is the wall clock.
-[[nodiscard]] Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by);
+// reverse and follow. `now` is the wall clock. The query is charged to `memory`.
+[[nodiscard]] Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by,
+                                             net::MemoryMeter& memory);
 
 // Opens what was asked for; blocks until the start is found.
-[[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish);
+[[nodiscard]] Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish,
+                                                      net::MemoryMeter& memory);
 
 // Writes the records of a tail to a client as they arrive: as lines, or as server-sent events
 // (docs/http.md). Used by one thread.
@@ -51,6 +54,8 @@ class RecordSender {
     // Lines only: the last one is the cursor.
     bool cursor = false;
     std::optional<std::uint64_t> limit;
+    // Is charged for the JSON of a record.
+    net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   };
 
   // Both outlive it.
@@ -63,13 +68,15 @@ class RecordSender {
  private:
   [[nodiscard]] bool enough() const { return options_.limit && sent_ >= *options_.limit; }
 
-  void take(const ReadRecord& record);
+  [[nodiscard]] Result<void> take(const ReadRecord& record);
   void take(const Gap& gap);
   // Sends the records so far. A client that loses the connection continues after `cursor`.
   void flush(std::string_view cursor);
   void tell(std::string_view event, std::string_view data);
   void rest(const Tail::Idle& idle);
   void fail_with(const Error& error);
+  // Ends the reply with an error, and without a new cursor.
+  void refuse(const Error& error);
   // The place of the tail before it returned the gap.
   [[nodiscard]] std::string cursor_before(const Gap& gap) const;
 

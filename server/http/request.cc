@@ -61,12 +61,12 @@ std::string normalized_token(std::string_view text) {
 }
 
 Result<std::vector<std::byte>> decode_content(const std::string& coding, std::string_view body,
-                                              std::size_t bytes_max) {
+                                              std::size_t bytes_max, const MemoryCheck& check) {
   const auto bytes = std::as_bytes(std::span(body));
   // "zlib" is the name that the OpenTelemetry Collector uses.
-  if (coding == "deflate" || coding == "zlib") return decompress_deflate(bytes, bytes_max);
+  if (coding == "deflate" || coding == "zlib") return decompress_deflate(bytes, bytes_max, check);
   const auto codec = coding == "x-gzip" ? Codec::kGzip : codec_from_name(coding);
-  if (codec) return decompress_concatenated(*codec, bytes, bytes_max);
+  if (codec) return decompress_concatenated(*codec, bytes, bytes_max, check);
   return fail(
       Errc::kUnsupported,
       fmt::format("Content-Encoding '{}' is unknown; use gzip, zstd, deflate, snappy or lz4",
@@ -164,20 +164,25 @@ Result<void> set_target(Request& request, std::string_view target) {
   return {};
 }
 
-Result<std::string> take_content(Request& request, std::size_t bytes_max) {
+Result<std::string_view> Content::decode(const Request& request, std::size_t bytes_max) {
   if (const auto transfer = request.codings("transfer-encoding"); !transfer.empty()) {
     return fail(Errc::kUnsupported,
                 fmt::format("Transfer-Encoding '{}' is not supported; use Content-Encoding",
                             transfer.front()));
   }
   const std::vector<std::string> codings = request.codings("content-encoding");
-  if (codings.empty()) return std::move(request.body);
+  if (codings.empty() && request.body.size() > bytes_max) {
+    return fail(Errc::kTooLarge, fmt::format("the body is larger than {} bytes", bytes_max));
+  }
+  if (codings.empty()) return request.body;
   if (codings.size() > 1) {
     return fail(Errc::kUnsupported,
                 fmt::format("Content-Encoding '{}' is not supported; compress the body only once",
                             fmt::join(codings, ", ")));
   }
-  const auto bytes = decode_content(codings.front(), request.body, bytes_max);
+  auto bytes = decode_content(codings.front(), request.body, bytes_max,
+                              [this](std::size_t size) { return charge_.set(size); });
+  TRY(charge_.meter().check());
   if (!bytes && bytes.error().code() == Errc::kUnsupported) return std::unexpected(bytes.error());
   if (!bytes && bytes.error().code() == Errc::kTooLarge) {
     return fail(Errc::kTooLarge,
@@ -187,7 +192,19 @@ Result<std::string> take_content(Request& request, std::size_t bytes_max) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("the body cannot be decompressed: {}", bytes.error().message()));
   }
-  return std::string(reinterpret_cast<const char*>(bytes->data()), bytes->size());
+  bytes_ = *std::move(bytes);
+  TRY(charge_.set(bytes_.capacity()));
+  return std::string_view(reinterpret_cast<const char*>(bytes_.data()), bytes_.size());
+}
+
+std::size_t memory_estimate(const Request& request, std::size_t body_bytes, std::size_t limit) {
+  // Log lines compress to about an eighth, and their records take about eight times their size.
+  constexpr std::size_t kRatio = 8;
+  // Loki's protobuf is compressed without a header that says so.
+  const bool compressed =
+      !request.header("content-encoding").empty() || request.media_type().ends_with("protobuf");
+  const std::size_t unpacked = body_bytes * (compressed ? kRatio * kRatio : kRatio);
+  return body_bytes + std::min(unpacked, (limit - std::min(limit, body_bytes)) / kRatio);
 }
 
 }  // namespace lignum::server::http

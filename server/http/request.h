@@ -2,6 +2,8 @@
 
 // An HTTP request without its connection.
 
+#include <cstddef>
+#include <cstdint>
 #include <initializer_list>
 #include <optional>
 #include <string>
@@ -9,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 
 namespace lignum::server::http {
@@ -43,9 +46,26 @@ struct Request {
 // type them. kInvalidArgument for a broken escape.
 [[nodiscard]] Result<void> set_target(Request& request, std::string_view target);
 
-// Returns the body, decompressed; an uncompressed one is moved out of the request. kUnsupported for
-// an unknown Content-Encoding or Transfer-Encoding, kTooLarge above `bytes_max`, kInvalidArgument
-// for damaged data.
-[[nodiscard]] Result<std::string> take_content(Request& request, std::size_t bytes_max);
+// The body of a request without its Content-Encoding.
+class Content {
+ public:
+  // `memory` outlives this object, and is charged for the decompressed body.
+  explicit Content(net::MemoryMeter& memory) : charge_(memory) {}
+
+  // Returns the body, decompressed. It is valid as long as both this object and the request.
+  // kUnsupported for an unknown Content-Encoding or Transfer-Encoding, kTooLarge above `bytes_max`,
+  // kInvalidArgument for damaged data. Also fails as MemoryMeter::add().
+  [[nodiscard]] Result<std::string_view> decode(const Request& request, std::size_t bytes_max);
+
+ private:
+  net::MemoryCharge charge_;
+  std::vector<std::byte> bytes_;
+};
+
+// The memory to acquire for a write before its body of `body_bytes` is read. It includes what
+// ordinary records need when they are unpacked. Otherwise bodies could fill a user's share of the
+// pool, and none of them could be unpacked. `limit` is the largest grant of the pool.
+[[nodiscard]] std::size_t memory_estimate(const Request& request, std::size_t body_bytes,
+                                          std::size_t limit);
 
 }  // namespace lignum::server::http

@@ -11,6 +11,7 @@
 #include "server/access/access_table.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
+#include "server/http/readiness.h"
 #include "server/http/request.h"
 
 namespace lignum::server::http {
@@ -50,12 +51,11 @@ using Replied = Result<std::optional<Reply>>;
 [[nodiscard]] Replied answer_loki_index(const Backend& backend, Exchange& exchange);
 // GET /v1/cluster
 [[nodiscard]] Replied show_cluster(const Backend& backend, Exchange& exchange);
-// GET /livez, /readyz, /metrics
-[[nodiscard]] Replied show_alive(const Backend& backend, Exchange& exchange);
-[[nodiscard]] Replied show_ready(const Backend& backend, Exchange& exchange);
+// GET /metrics
 [[nodiscard]] Replied show_metrics(const Backend& backend, Exchange& exchange);
-// GET /
-[[nodiscard]] Replied show_page(const Backend& backend, Exchange& exchange);
+
+// GET /. Runs on the I/O thread.
+[[nodiscard]] Reply show_page();
 
 struct Route {
   std::string_view method;
@@ -64,6 +64,7 @@ struct Route {
   // What its callers need before anything else. What the handler does for them may need rights on
   // streams, which are checked where it is done (UserClient).
   Right right;
+  // Null if the I/O thread answers: see serve_public().
   Replied (*handler)(const Backend&, Exchange&);
 };
 
@@ -74,8 +75,16 @@ struct Route {
 // All addresses that there are.
 [[nodiscard]] std::span<const Route> routes();
 
-// What a request needs, whoever sends it.
+// What a request needs, whoever sends it. A live tail needs kRead, for any stream.
 [[nodiscard]] Right right_for(const Request& request);
+
+// True if the request is a live tail.
+[[nodiscard]] bool is_follow(const Request& request);
+
+// Answers the requests for the page and the probes, and returns nothing for others. `logged_in`:
+// the caller may see why the node is not ready. Never blocks.
+[[nodiscard]] std::optional<Reply> serve_public(const Request& request, const Readiness& readiness,
+                                                bool logged_in);
 
 // Finds the handler of a request, and replies with what it returns. Called on a worker thread.
 void serve(const Backend& backend, Exchange& exchange);

@@ -19,6 +19,7 @@
 
 #include "net/client/client.h"
 #include "net/reading/stream_choice.h"
+#include "net/records/text_line.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -97,11 +98,11 @@ Result<void> take_setting(std::string_view name, const std::string& text, Stream
   return {};
 }
 
-Result<StreamOptions> read_settings(const std::string& body) {
+Result<StreamOptions> read_settings(std::string_view body) {
   StreamOptions options;
   if (body.find_first_not_of(" \t\r\n") == std::string::npos) return options;
   boost::system::error_code error;
-  const json::value parsed = json::parse(body, error);
+  const json::value parsed = json::parse({body.data(), body.size()}, error);
   if (error || !parsed.is_object()) {
     return fail(Errc::kInvalidArgument, "the body must be a JSON object such as {\"shards\":8}");
   }
@@ -119,15 +120,16 @@ Replied list_streams(const Backend& backend, Exchange& exchange) {
   TRY_ASSIGN(counters, request.flag("counters"));
   TRY_ASSIGN(streams, backend.client.visible_streams());
   if (counters) backend.client.measure_streams(streams);
-  json::array list;
+  std::string body = R"({"streams":[)";
   for (const StreamDescription& stream : streams) {
     json::object out = json_stream(stream);
     if (counters) add_counters(stream, out);
-    list.push_back(std::move(out));
+    if (!body.ends_with('[')) body += ',';
+    body += json::serialize(out);
+    TRY(backend.memory.scratch(2 * body.size()));
   }
-  json::object out;
-  out["streams"] = std::move(list);
-  return Reply{.body = json::serialize(out) + "\n"};
+  body += "]}\n";
+  return Reply{.body = std::move(body)};
 }
 
 Replied describe_stream(const Backend& backend, Exchange& exchange) {
@@ -139,7 +141,9 @@ Replied describe_stream(const Backend& backend, Exchange& exchange) {
 Replied create_stream(const Backend& backend, Exchange& exchange) {
   Request& request = exchange.request();
   TRY(request.check_parameters({}));
-  TRY_ASSIGN(body, take_content(request, kBodyMax));
+  Content content(backend.memory);
+  TRY_ASSIGN(body, content.decode(request, kBodyMax));
+  TRY(backend.memory.scratch(records::parser_bytes(body)));
   TRY_ASSIGN(options, read_settings(body));
   const std::string& name = request.path.at(2);
   const auto stream = backend.client.create_stream(name, options);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/query/labels.h"
 #include "net/query/query.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_filter.h"
@@ -53,7 +54,7 @@ Result<std::optional<std::string>> writing_tenant(const Request& request) {
     return fail(Errc::kInvalidArgument,
                 "X-Scope-OrgID names several tenants; send a request for each of them");
   }
-  if (tenants.empty() || tenants.front() == kNoTenant) return std::nullopt;
+  if (tenants.empty()) return std::nullopt;
   return std::move(tenants.front());
 }
 
@@ -62,8 +63,10 @@ void set_tenant(const std::string& tenant, Record& record) {
     return field.name == kTenantField && field.value == tenant;
   });
   for (Field& field : record.fields) {
-    if (field.name == kTenantField) field.name.insert(0, "original_");
+    if (query::label_name(field.name) == kTenantField) field.name.insert(0, "original_");
   }
+  if (tenant == kNoTenant) return;
+  record.fields.reserve(record.fields.size() + 1);
   record.fields.insert(record.fields.begin(), {.name = std::string(kTenantField), .value = tenant});
 }
 

@@ -19,12 +19,12 @@ inline constexpr std::string_view kTenantField = "__tenant_id__";
 // As in Loki.
 inline constexpr std::size_t kTenantBytesMax = 150;
 
-// Returns the tenant that a request writes for. Returns nothing without the header, and for "fake",
-// which is Loki's name for no tenant. kInvalidArgument for several tenants or too long a name.
+// Returns the tenant that a request writes for. Returns nothing without the header.
+// kInvalidArgument for several tenants or too long a name.
 [[nodiscard]] Result<std::optional<std::string>> writing_tenant(const Request& request);
 
-// Makes the tenant the first field of a record. A field that names another tenant gets the prefix
-// "original_", as in Loki.
+// Makes the tenant the first field of a record, unless it is "fake", Loki's name for no tenant. A
+// field that names another tenant gets the prefix "original_", as in Loki.
 void set_tenant(const std::string& tenant, Record& record);
 
 // Returns a query (docs/query.md) for the records of the tenants that a request names, such as

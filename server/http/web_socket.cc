@@ -1,15 +1,16 @@
 #include "server/http/web_socket.h"
 
-#include <sys/socket.h>
-#include <unistd.h>
-
 #include <boost/asio/buffer.hpp>
+#include <boost/asio/error.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/beast/core/bind_handler.hpp>
+#include <boost/beast/core/buffers_range.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
+#include <boost/beast/core/role.hpp>
 #include <boost/beast/core/stream_traits.hpp>
 #include <boost/beast/core/string_type.hpp>
-#include <boost/beast/core/tcp_stream.hpp>
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/message.hpp>
 #include <boost/beast/http/verb.hpp>
@@ -19,13 +20,16 @@
 #include <boost/system/error_code.hpp>
 #include <chrono>
 #include <cstddef>
+#include <functional>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <utility>
 
 #include "raft/base/error.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
+#include "server/http/transport.h"
 
 namespace lignum::server::http {
 
@@ -33,7 +37,6 @@ namespace {
 
 namespace asio = boost::asio;
 namespace beast = boost::beast;
-using boost::asio::ip::tcp;
 using boost::system::error_code;
 using Upgrade = beast::http::request<beast::http::empty_body>;
 
@@ -52,23 +55,103 @@ Upgrade upgrade_of(const Request& request) {
   return upgrade;
 }
 
-// The exchange keeps its own descriptor of the connection.
-tcp::socket second_socket(asio::io_context& io, int connection) {
-  sockaddr_storage address{};
-  socklen_t bytes = sizeof(address);
-  static_cast<void>(::getsockname(connection, reinterpret_cast<sockaddr*>(&address), &bytes));
-  tcp::socket socket(io);
-  error_code error;
-  socket.assign(address.ss_family == AF_INET6 ? tcp::v6() : tcp::v4(), ::dup(connection), error);
-  return socket;
-}
+// A Transport as the asynchronous stream that Beast needs.
+class TransportStream {
+ public:
+  using Descriptor = asio::posix::stream_descriptor;
+  using executor_type = Descriptor::executor_type;  // NOLINT(readability-identifier-naming): Asio
+
+  TransportStream(asio::io_context& io, Transport& transport)
+      : transport_(transport), descriptor_(io, transport.socket()) {}
+  // The connection keeps its descriptor.
+  ~TransportStream() { descriptor_.release(); }
+  TransportStream(const TransportStream&) = delete;
+  TransportStream& operator=(const TransportStream&) = delete;
+
+  executor_type get_executor() { return descriptor_.get_executor(); }
+
+  template <class Buffers, class Handler>
+  void async_read_some(const Buffers& buffers, Handler handler) {
+    const auto read = [this, buffers]() -> Transport::Transfer {
+      if (input_.empty()) {
+        const Transport::Transfer received = transport_.read(input_, Transport::kPieceBytes);
+        if (received.status != Transport::Status::kOk) return received;
+      }
+      const std::size_t bytes = asio::buffer_copy(buffers, asio::buffer(input_));
+      input_.erase(0, bytes);
+      return {.bytes = bytes};
+    };
+    repeat(read, std::move(handler));
+  }
+
+  template <class Buffers, class Handler>
+  void async_write_some(const Buffers& buffers, Handler handler) {
+    const auto write = [this, buffers]() -> Transport::Transfer {
+      for (const asio::const_buffer piece : beast::buffers_range_ref(buffers)) {
+        if (piece.size() == 0) continue;
+        return transport_.write({static_cast<const char*>(piece.data()), piece.size()},
+                                piece.size() < asio::buffer_size(buffers));
+      }
+      return {};
+    };
+    repeat(write, std::move(handler));
+  }
+
+  // Fails all pending and later operations.
+  void close() {
+    closed_ = true;
+    error_code ignored;
+    descriptor_.cancel(ignored);
+  }
+
+  // Beast finds these two by argument-dependent lookup.
+  friend void beast_close_socket(TransportStream& stream) { stream.close(); }
+  template <class Handler>
+  friend void async_teardown(beast::role_type /*role*/, TransportStream& stream,
+                             Handler&& handler) {
+    stream.close();
+    asio::post(stream.get_executor(),
+               beast::bind_front_handler(std::forward<Handler>(handler), error_code()));
+  }
+
+ private:
+  using Done = std::move_only_function<void(error_code, std::size_t)>;
+  using Transfer = std::function<Transport::Transfer()>;
+
+  // Calls `transfer` until it no longer has to wait for the socket. `done` never runs inside the
+  // call that starts the operation.
+  void repeat(Transfer transfer, Done done) {
+    asio::post(get_executor(),
+               [this, transfer = std::move(transfer), done = std::move(done)]() mutable {
+                 attempt(std::move(transfer), std::move(done));
+               });
+  }
+
+  void attempt(Transfer transfer, Done done) {
+    using Status = Transport::Status;
+    if (closed_) return done(asio::error::operation_aborted, 0);
+    const auto [status, bytes] = transfer();
+    if (status == Status::kOk) return done({}, bytes);
+    if (status == Status::kClosed) return done(asio::error::eof, 0);
+    descriptor_.async_wait(
+        status == Status::kWantRead ? Descriptor::wait_read : Descriptor::wait_write,
+        [this, transfer = std::move(transfer), done = std::move(done)](error_code error) mutable {
+          if (error) return done(error, 0);
+          attempt(std::move(transfer), std::move(done));
+        });
+  }
+
+  Transport& transport_;
+  Descriptor descriptor_;
+  std::string input_;
+  bool closed_ = false;
+};
 
 }  // namespace
 
 class WebSocket::Impl {
  public:
-  explicit Impl(Exchange& exchange)
-      : exchange_(exchange), stream_(second_socket(io_, exchange.hand_over())) {
+  explicit Impl(Exchange& exchange) : exchange_(exchange), stream_(io_, exchange.hand_over()) {
     beast::websocket::stream_base::timeout limits{};
     limits.handshake_timeout = kSilenceMax;
     limits.idle_timeout = kSilenceMax;
@@ -132,7 +215,7 @@ class WebSocket::Impl {
 
   Exchange& exchange_;
   asio::io_context io_{1};
-  beast::websocket::stream<beast::tcp_stream> stream_;
+  beast::websocket::stream<TransportStream> stream_;
   beast::flat_buffer heard_;
   bool open_ = true;
 };

@@ -1,5 +1,7 @@
 #include "server/http/workers.h"
 
+#include <pthread.h>
+
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -14,10 +16,12 @@ Workers::~Workers() { stop(); }
 bool Workers::submit(Task& task) {
   const MutexLock lock(mutex_);
   if (stopping_) return false;
-  if (idle_ <= tasks_.size()) {
-    if (threads_.size() >= threads_max_) return false;
+  if (idle_ <= tasks_.size() && threads_.size() < threads_max_) {
     try {
-      threads_.emplace_back([this] { run(); });
+      threads_.emplace_back([this] {
+        ::pthread_setname_np(::pthread_self(), "http-worker");
+        run();
+      });
     } catch (const std::system_error&) {
       // The system has no more threads.
       return false;

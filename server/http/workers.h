@@ -24,7 +24,8 @@ class Workers {
   Workers(const Workers&) = delete;
   Workers& operator=(const Workers&) = delete;
 
-  // Returns false and leaves `task` unchanged if all threads are busy.
+  // The caller limits the number of tasks; one that finds all threads busy is queued. Returns false
+  // and leaves `task` unchanged after stop(), or if the system has no more threads.
   [[nodiscard]] bool submit(Task& task) EXCLUDES(mutex_);
   // Waits until all submitted tasks have ended.
   void stop() EXCLUDES(mutex_);

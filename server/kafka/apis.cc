@@ -27,6 +27,7 @@ std::shared_ptr<Exchange> decode(std::shared_ptr<Link> link, RequestHeader heade
   Reader reader(std::move(body), header.version);
   auto job = std::make_shared<Job<Request>>(std::move(link), std::move(header), right);
   reader(job->request);
+  job->elements = reader.elements();
   return reader.ok() ? std::move(job) : nullptr;
 }
 

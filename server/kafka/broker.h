@@ -6,14 +6,12 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "net/client/call.h"
 #include "net/wire/moment.h"
-#include "net/wire/server_session.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
@@ -79,9 +77,6 @@ struct Broker {
 
   DistantLeaders leaders{};
   Warnings warnings{};
-  // Counts the unanswered Produce requests of closed connections, whose batches may still be
-  // queued. Sessions apply the limit.
-  const std::shared_ptr<net::MemoryBudget> orphaned = std::make_shared<net::MemoryBudget>(0);
 };
 
 }  // namespace lignum::server::kafka

@@ -108,6 +108,15 @@ void with_coordinator(Exchange& exchange, const std::string& name,
       });
 }
 
+// A rebalance may take minutes, in which the caller can lose its right.
+template <class T>
+void check_again(const Exchange& exchange, const std::string& name, Told<T>& told) {
+  if (!told) return;
+  if (const auto allowed = check_consumers(exchange, name); !allowed) {
+    told = std::unexpected(allowed.error().code);
+  }
+}
+
 // `then` gets what is known of the consumer group at this moment; nothing if it does not exist.
 void with_view(Exchange& exchange, const std::string& name,
                std::move_only_function<void(Told<std::optional<ConsumersView>>)> then) {
@@ -136,15 +145,16 @@ Claim claim_in(const Request& request) {
 }
 
 // The shards in an assignment of the type "consumer", for `logctl consumers describe`. Adds at most
-// `room` of them.
+// `room` of them, and none of a stream that is not `visible`: that would reveal that it exists.
 std::vector<ShardKey> shards_in(const std::string& assignment, const net::RoutingTable& table,
-                                std::size_t& room) {
+                                const StreamFilter& visible, std::size_t& room) {
   ConsumerAssignment decoded;
   Reader reader(Payload::copy_of(std::as_bytes(std::span(assignment))), 0);
   reader(decoded);
   std::vector<ShardKey> shards;
   for (const auto& topic : decoded.topics) {
-    const net::StreamRoute* const stream = reader.ok() ? table.find(topic.name) : nullptr;
+    const net::StreamRoute* const stream =
+        reader.ok() && visible(topic.name) ? table.find(topic.name) : nullptr;
     for (const std::int32_t partition : topic.partitions) {
       if (stream == nullptr || room == 0) break;
       if (const auto shard = shard_of(stream, partition)) shards.push_back(*shard);
@@ -340,7 +350,10 @@ Checked<void> check_consumers(const Exchange& exchange, const std::string& name)
 void serve(Job<JoinGroup>& job) {
   JoinGroup& request = job.request;
   const Caller& caller = job.link().caller;
-  JoinWish wish{.member = {}, .protocol_type = request.protocol_type, .closed = job.link().closed};
+  JoinWish wish{.member = {},
+                .protocol_type = request.protocol_type,
+                .closed = job.link().closed,
+                .user = acting_user_name(*job.router().users(), caller)};
   schema::ConsumerMember& member = wish.member;
   member.set_id(request.member);
   if (const auto instance = instance_in(request)) member.set_instance(*instance);
@@ -360,6 +373,7 @@ void serve(Job<JoinGroup>& job) {
         coordinator.join(key, std::move(wish), std::move(tell));
       },
       [&job](Told<Generation> told) {
+        check_again(job, job.request.group, told);
         JoinGroup::Response& response = job.response;
         response.error = code_in(told);
         response.member = told ? told->member : job.request.member;
@@ -378,8 +392,10 @@ void serve(Job<JoinGroup>& job) {
 void serve(Job<SyncGroup>& job) {
   std::vector<Assignment> assignments;
   std::size_t room = Reader::kElementsMax;
+  const StreamFilter visible =
+      visible_streams(job.router(), job.broker().node.access, job.link().caller);
   for (SyncGroup::Part& part : job.request.assignments) {
-    std::vector<ShardKey> shards = shards_in(part.assignment.bytes, job.table(), room);
+    std::vector<ShardKey> shards = shards_in(part.assignment.bytes, job.table(), visible, room);
     assignments.push_back({.member = std::move(part.member),
                            .data = std::move(part.assignment.bytes),
                            .shards = std::move(shards)});
@@ -391,6 +407,7 @@ void serve(Job<SyncGroup>& job) {
         coordinator.sync(key, claim, std::move(assignments), std::move(tell));
       },
       [&job](Told<std::string> told) {
+        check_again(job, job.request.group, told);
         job.response.error = code_in(told);
         if (told) job.response.assignment.bytes = *std::move(told);
       });
@@ -443,13 +460,21 @@ void serve(Job<OffsetCommit>& job) {
                                        .leader_epoch = sent.leader_epoch};
                    }
                  });
+  Claim claim = claim_in(job.request);
+  claim.user = acting_user_name(*job.router().users(), job.link().caller);
   with_coordinator<void>(
       job, job.request.group,
-      [claim = claim_in(job.request), offsets = std::move(offsets)](
+      [claim = std::move(claim), offsets = std::move(offsets)](
           Coordinator& coordinator, const ConsumerKey& key, Tell<void> tell) {
         coordinator.commit(key, claim, offsets, std::move(tell));
       },
       [&job](const Told<void>& told) {
+        // This is how tools reset offsets, but also how consumers with assign() commit.
+        if (told && job.request.generation < 0) {
+          job.broker().note(
+              job.link().caller,
+              {.action = "seek consumers", .name = job.request.group, .frequent = true});
+        }
         if (told) return;
         const bool full = told.error() == Code::kGroupMaxSizeReached;
         if (full) job.link().warn("there is no room for its offsets; see 'logctl consumers ls'");

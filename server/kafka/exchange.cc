@@ -17,6 +17,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -199,16 +200,25 @@ void Exchange::ask_node(wire::Request request, Payload payload,
                         std::move_only_function<void(const wire::Response&)> then,
                         std::optional<net::Section> section) {
   if (request.deadline_ms() == 0) request.set_deadline_ms(kAskWithin / net::kMillisecond);
-  broker().serve({.request = std::move(request),
-                  .payload = std::move(payload),
-                  .caller = link_->caller,
-                  .closed = link_->closed,
-                  .from_kafka = true,
-                  .section = section},
-                 back<Answer>([then = std::move(then)](std::optional<Answer> answer) mutable {
-                   if (!answer) answer = failure(Error(Errc::kUnknownOutcome, "no reply"));
-                   then(answer->response);
-                 }));
+  // A compressed batch may become larger when it gets its timestamps, possibly on another lane.
+  std::shared_ptr<net::Grant> growth;
+  if (link_->has_unpacked) {
+    auto opened = link_->shared->options.budgets.memory.try_acquire(
+        {.name = link_->account, .direction = net::Account::Direction::kWrite}, 0);
+    if (opened) growth = std::make_shared<net::Grant>(*std::move(opened));
+  }
+  broker().serve(
+      {.request = std::move(request),
+       .payload = std::move(payload),
+       .caller = link_->caller,
+       .closed = link_->closed,
+       .from_kafka = true,
+       .section = section,
+       .memory = growth},
+      back<Answer>([growth, then = std::move(then)](std::optional<Answer> answer) mutable {
+        if (!answer) answer = failure(Error(Errc::kUnknownOutcome, "no reply"));
+        then(answer->response);
+      }));
 }
 
 void Exchange::ask_cluster(net::Call call, net::Moment time_limit,

@@ -22,9 +22,9 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "net/wire/moment.h"
 #include "net/wire/rpc_session.h"
-#include "net/wire/server_session.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -88,9 +88,8 @@ struct Link {
   std::map<ShardKey, Route> routes{};
   // A route is out of date. The next Produce waits for the running ones, which ends all routes.
   bool rerouting = false;
-  // Its share of Broker::orphaned, from the close of the connection until its last batch has ended.
-  const std::shared_ptr<net::MemoryBudget> all_orphaned = broker.orphaned;
-  net::MemoryShare orphaned{*all_orphaned};
+  // The name of the client's accounts.
+  std::string account{};
   // A compressed batch was checked since the lane last served others.
   bool has_unpacked = false;
   // After a reply that was empty for lack of memory: no fetch begins before this monotonic time.
@@ -161,6 +160,12 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   [[nodiscard]] std::vector<Payload>* reply() { return reply_ ? &*reply_ : nullptr; }
   // Ends a wait for records.
   void hurry();
+
+  // Covers the request until it has ended, even if its connection closes. A handler grows it for a
+  // large reply.
+  net::Grant memory;
+  // The number of array elements in the request.
+  std::size_t elements = 0;
 
   // ---- For handlers.
 

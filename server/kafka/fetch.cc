@@ -16,9 +16,8 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "net/wire/moment.h"
-#include "net/wire/rpc_session.h"
-#include "net/wire/server_session.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -44,8 +43,6 @@ using Fetched = Fetch::Response::Partition;
 using Read = std::expected<ReadOutcome, Refusal>;
 
 constexpr std::size_t kFetchBytesMax = std::size_t{8} << 20;
-// The limit while connections hold half of their memory. Such a reply is always sent.
-constexpr std::size_t kFetchBytesLeast = std::size_t{64} << 10;
 // The pause of a client that gets nothing for lack of memory.
 constexpr std::int32_t kNoMemoryMs = 200;
 // Shards that are read together.
@@ -61,8 +58,7 @@ std::size_t size_from(std::int32_t bytes) { return static_cast<std::size_t>(std:
 // repeats both while it has fewer bytes than the client wants.
 class Fetching : public std::enable_shared_from_this<Fetching> {
  public:
-  explicit Fetching(Job<Fetch>& job)
-      : job_(job), shared_(job.link().shared), memory_(shared_->memory) {}
+  explicit Fetching(Job<Fetch>& job) : job_(job) {}
 
   void begin() {
     std::set<ShardKey> seen;
@@ -105,6 +101,13 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     [[nodiscard]] bool has_news() const {
       return answer->error == Code::kNone && std::cmp_greater(answer->watermark, next.value());
     }
+  };
+
+  struct PartRead {
+    // Into parts_.
+    std::size_t index = 0;
+    std::shared_ptr<net::Grant> memory;
+    std::optional<Read> read{};
   };
 
   void add_part(const Fetch::Partition& asked, Fetched& answer, ShardKey shard) {
@@ -203,10 +206,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
 
   // Reads the next few parts with news.
   void read_from(std::size_t index) {
-    const net::MemoryBudget& budget = shared_->memory;
-    if (!budget.has_room(budget.bytes_max() / 2)) limit_ = std::min(limit_, kFetchBytesLeast);
     std::size_t planned = bytes_;
-    std::size_t reserved = 0;
     wave_.clear();
     for (; index < parts_.size() && !full_ && wave_.size() < kReadsAtOnceMax; ++index) {
       const Part& part = parts_[index];
@@ -215,16 +215,17 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
       ReadRequest request = request_for(part);
       request.bytes_max = std::max<std::size_t>(1, std::min(part.room, limit_ - planned));
       planned += request.bytes_max;
-      reserved += expected_bytes(part, request.bytes_max);
-      full_ = !has_memory(reserved);
-      if (full_) break;
-      memory_.set(bytes_ + reserved);
+      // A grant for each read, because the groups run on different lanes.
+      auto memory =
+          job_.link().shared->options.budgets.memory.try_acquire({.name = job_.link().account}, 0);
+      if (!memory) break;
+      request.memory = std::make_shared<net::Grant>(*std::move(memory));
       auto back = job_.back<Read>([this, place = wave_.size()](std::optional<Read> read) {
-        wave_[place].second = std::move(read);
+        wave_[place].read = std::move(read);
       });
-      wave_.emplace_back(index, std::nullopt);
+      wave_.push_back({.index = index, .memory = request.memory});
       if (part.next < part.first) {
-        read_older(part, request.bytes_max, std::move(back));
+        read_older(part, request, std::move(back));
         continue;
       }
       static_cast<void>(job_.router().on_group(
@@ -236,15 +237,16 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   }
 
   // The node's own service finds the older sections of a shard that has moved.
-  void read_older(const Part& part, std::size_t bytes_max, Exchange::Back<Read> back) {
+  void read_older(const Part& part, const ReadRequest& request, Exchange::Back<Read> back) {
     Call call{.request = {},
               .payload = {},
-              .deadline_monotonic_us = job_.now_us() + Exchange::kAskWithin};
+              .deadline_monotonic_us = job_.now_us() + Exchange::kAskWithin,
+              .memory = request.memory};
     wire::ReadRequest& wanted = *call.request.mutable_read();
     wanted.set_stream(part.shard.stream.value());
     wanted.set_shard(net::shard_of(part.shard).shard.value());
     wanted.set_from_offset(part.next.value());
-    wanted.set_bytes_max(static_cast<std::uint32_t>(bytes_max));
+    wanted.set_bytes_max(static_cast<std::uint32_t>(request.bytes_max));
     ReadOutcome outcome;
     outcome.bounds = {.start = part.first,
                       .next = Offset(static_cast<std::uint64_t>(part.answer->watermark))};
@@ -263,23 +265,20 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
                       });
   }
 
-  // A guess, so that reads on their way count in the budget. A read returns at least one batch.
-  [[nodiscard]] static std::size_t expected_bytes(const Part& part, std::size_t bytes_max) {
-    constexpr std::size_t kRecordBytes = std::size_t{4} << 10;
-    constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
-    const std::uint64_t records =
-        static_cast<std::uint64_t>(part.answer->watermark) - part.next.value();
-    return std::min(records, std::max(bytes_max, kBatchBytes) / kRecordBytes) * kRecordBytes;
-  }
-
   void after_wave(std::size_t next_index) {
-    memory_.set(bytes_);
-    // What was read before the memory ran short is still of use.
-    const bool was_short = std::exchange(full_, false);
-    for (auto& [index, read] : wave_) {
+    bool was_short = false;
+    for (auto& [index, memory, read] : wave_) {
       Part& part = parts_[index];
+      if (read && !*read && read->error().error.code() == Errc::kOverloaded) {
+        was_short = true;
+        continue;
+      }
       note(part, read);
-      if (read && *read) take(part, (*read)->batches);
+      const std::size_t before = bytes_;
+      if (read && *read) take(part, (*read)->batches, *memory);
+      // The reply takes over what the read has reserved.
+      job_.memory.overdraw(bytes_ - before);
+      memory.reset();
       // The reply cannot have all that there is.
       if (part.has_news()) complete_ = true;
     }
@@ -291,13 +290,17 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
     look();
   }
 
-  void take(Part& part, std::vector<Entry>& batches) {
+  void take(Part& part, std::vector<Entry>& batches, net::Grant& memory) {
+    std::size_t needed = 0;
     std::vector<Payload>& taken = part.answer->records.pieces;
     for (Entry& batch : batches) {
       const std::size_t size = batch.payload.size();
       // The first batch of a partition may exceed its limit, and that of the reply all limits.
       if (size > part.room && !taken.empty()) return;
-      full_ = full_ || (bytes_ > 0 && bytes_ + size > limit_) || !has_memory(size);
+      needed += size;
+      // The batches that another node has sent are not reserved yet.
+      full_ = full_ || (bytes_ > 0 && bytes_ + size > limit_) ||
+              (needed > memory.units() && !memory.grow(needed - memory.units()));
       if (full_) return;
       if (job_.header().version < 10 && is_zstd(batch)) {
         if (taken.empty()) part.answer->error = Code::kUnsupportedCompressionType;
@@ -305,7 +308,6 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
         return;
       }
       bytes_ += size;
-      memory_.set(bytes_);
       part.room -= std::min(part.room, size);
       part.next = batch.header.base_offset + batch.header.record_count;
       taken.push_back(std::move(batch.payload));
@@ -315,17 +317,6 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   [[nodiscard]] static bool is_zstd(const Entry& batch) {
     const auto header = parse_batch_header(batch.payload.bytes());
     return header && header->codec() == Codec::kZstd;
-  }
-
-  // The larger a reply is, the more memory it must leave to others, up to a quarter. So readers
-  // that do not take their replies stop neither writers nor those who read less.
-  [[nodiscard]] bool has_memory(std::size_t size) const {
-    constexpr std::size_t kLeftForOthers = 256;
-    const net::MemoryBudget& budget = shared_->memory;
-    const std::size_t total = bytes_ + size;
-    const std::size_t left = std::min(kLeftForOthers * total, budget.bytes_max() / 4);
-    return total <= kFetchBytesLeast || budget.has_room(size + left) ||
-           (budget.held() == 0 && budget.has_room(size));
   }
 
   void finish() {
@@ -346,8 +337,6 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   }
 
   Job<Fetch>& job_;
-  const std::shared_ptr<net::RpcSession::Shared> shared_;
-  net::MemoryShare memory_;
   // In the order of the request.
   std::vector<Part> parts_;
   // Indexes into parts_.
@@ -359,7 +348,7 @@ class Fetching : public std::enable_shared_from_this<Fetching> {
   std::size_t looking_ = 0;
   std::shared_ptr<std::atomic<bool>> called_off_;
   // The parts that are being read, and the results.
-  std::vector<std::pair<std::size_t, std::optional<Read>>> wave_;
+  std::vector<PartRead> wave_;
   std::size_t bytes_ = 0;
   // Nothing more fits into the reply.
   bool full_ = false;

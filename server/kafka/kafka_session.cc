@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -12,13 +13,15 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/budget.h"
 #include "net/wire/buffers.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/payload.h"
-#include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/base/ports.h"
@@ -28,7 +31,9 @@
 #include "server/kafka/protocol/codec.h"
 #include "server/service/dispatch.h"
 #include "server/service/rates.h"
+#include "server/service/rights.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/record_batch.h"
 
 namespace lignum::server::kafka {
 
@@ -38,10 +43,14 @@ constexpr std::size_t kLengthBytes = sizeof(std::int32_t);
 // Kept for logs and consumer groups: never more than this of what a client calls itself.
 constexpr std::size_t kClientBytesMax = 128;
 
-// Larger requests must leave a quarter of the memory to others. Most clients send 1 MiB at most.
-constexpr std::size_t kUsualBytesMax = std::size_t{2} << 20;
-// While memory is short, a client that holds some and makes no progress is not waited for long.
-constexpr net::Moment kShortStall = 5 * net::kSecond;
+// What an array element of a request takes in memory, with its part of the work and of the reply.
+constexpr std::size_t kElementBytes = 512;
+// So many elements are part of every request's grant.
+constexpr std::size_t kPrepaidElements = 4;
+// So many are charged even above the account's share, where a busy producer always is.
+constexpr std::size_t kOverdrawnElementsMax = 2048;
+// A reply above this size keeps its request's grant until it is sent.
+constexpr std::size_t kSmallReplyBytes = std::size_t{16} << 10;
 
 // After SaslHandshake 0 the token comes without a header. Returns it as the body of a request.
 Payload as_authenticate_body(const Payload& token) {
@@ -63,9 +72,10 @@ KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shar
                      .reached_at = facts.reached_at,
                      .closed = facts.closed,
                      .inbox = net::Inbox<Task>(std::move(wake))}),
-      share_(link_->shared->memory),
+      account_(link_->shared->options.budgets, [link = link_] { link->inbox.put([] {}); }),
       input_(kLengthBytes, kProduceBytesMax) {
   ++*link_->shared->without_login;
+  update_identity();
 }
 
 KafkaSession::~KafkaSession() {
@@ -73,8 +83,13 @@ KafkaSession::~KafkaSession() {
   if (stranger_) --*link_->shared->without_login;
 }
 
-bool KafkaSession::wants_read() const {
-  if (link_->hanging_up || paused_ || waiting_.size() + running_.size() >= kOpenMax ||
+bool KafkaSession::wants_read() const { return !account_.waiting() && is_below_limits(); }
+
+bool KafkaSession::is_below_limits() const {
+  // No grant covers the requests of such a client, so it has one at a time.
+  if (account_.is(net::Identity::Kind::kUnauthenticated) && waiting_.size() + running_.size() > 0)
+    return false;
+  if (link_->hanging_up || waiting_.size() + running_.size() >= kOpenMax ||
       open_bytes_ >= kOpenBytesMax || output_.bytes() >= kOutputBytesMax) {
     return false;
   }
@@ -85,47 +100,65 @@ bool KafkaSession::wants_read() const {
   return !passing_on && (waiting_.empty() || waiting_.back().header.key != kProduceKey);
 }
 
-void KafkaSession::commit(std::size_t bytes) {
-  input_.commit(bytes);
-  if (input_.large_message() == 0 || input_.capacity() <= net::ReadBuffer::kChunkBytes) return;
-  account();
-  const net::MemoryBudget& budget = link_->shared->memory;
-  if (input_.capacity() > kUsualBytesMax ? !is_memory_short() : budget.has_room(0)) return;
-  break_off("there is no memory for its request; other connections hold it");
-  // No read is under way now, so the buffer can go at once.
-  input_ = net::ReadBuffer(kLengthBytes, kProduceBytesMax);
-  account();
+std::size_t KafkaSession::buffer_bytes() const {
+  return sizeof(*this) + sizeof(Link) + input_.chunk_capacity() + output_.spare_bytes() +
+         account_.uncovered(output_.bytes());
 }
 
-bool KafkaSession::is_memory_short() const {
-  const net::MemoryBudget& budget = link_->shared->memory;
-  return !budget.has_room(budget.bytes_max() / 4);
-}
-
-// Busy producers would otherwise fill the memory, and commit() would close their connections.
-void KafkaSession::update_pause() {
-  account();
-  const net::MemoryBudget& budget = link_->shared->memory;
-  paused_ =
-      !running_.empty() && running_.back().produces && !budget.has_room(budget.bytes_max() / 2);
+void KafkaSession::update_identity() {
+  if (broken_) return;
+  const ServiceContext& node = link_->broker.node;
+  net::Identity identity = identify(node.router, node.access, link_->caller);
+  // A client ID proves nothing, and nodes do not speak this protocol.
+  if (identity.kind == net::Identity::Kind::kInternal) {
+    identity = {.name = account_name(node.router, link_->caller)};
+  }
+  if (const auto admitted = account_.set_identity(std::move(identity)); !admitted) {
+    return break_off(admitted.error().message());
+  }
+  link_->account = account_.identity().name;
 }
 
 bool KafkaSession::advance() {
   link_->has_unpacked = false;
   for (Task& task : link_->inbox.collect()) task();
+  if (link_->login == Link::Login::kDone && !is_trusted()) update_identity();
+  if (link_->login == Link::Login::kDone && std::exchange(stranger_, false))
+    --*link_->shared->without_login;
   // Each request is started or stops the reading, so the others of the lane get their turn.
   std::size_t steps = 0;
   for (send_replies(); steps < 2 * kOpenMax && (start_next() || receive()); ++steps) send_replies();
-  account();
   return steps == 2 * kOpenMax;
 }
 
+bool KafkaSession::reserve(Bytes start, std::size_t bytes) {
+  if (account_.is(net::Identity::Kind::kUnauthenticated)) return !account_.waiting();
+  const bool produces =
+      start.size() >= sizeof(kProduceKey) && load_be<std::int16_t>(start) == kProduceKey;
+  // A request is copied once when it is decoded. Only so much of it is on its way to the disk.
+  const std::size_t cost = net::SessionAccount::kRequestBytes + kPrepaidElements * kElementBytes +
+                           2 * bytes + (produces ? std::min(bytes, kBatchBytesMax) : 0);
+  using Direction = net::Account::Direction;
+  const auto reserved = account_.reserve(produces ? Direction::kWrite : Direction::kRead, cost);
+  if (!reserved) break_off(reserved.error().message());
+  return reserved && *reserved;
+}
+
 bool KafkaSession::receive() {
-  update_pause();
-  if (!wants_read() || !input_.await(kLengthBytes)) return false;
+  if (!is_below_limits() || !input_.await(kLengthBytes)) return false;
   const auto size = load_be<std::int32_t>(input_.unread());
-  if (!admit_size(input_.unread().subspan(kLengthBytes), size)) return false;
+  const Bytes start = input_.unread().subspan(kLengthBytes);
+  if (!admit_size(start, size)) return false;
   const auto bytes = static_cast<std::size_t>(size);
+  // A small request is received into the connection's own buffer first.
+  const bool large = kLengthBytes + bytes > net::ReadBuffer::kChunkBytes;
+  if (large && start.size() < sizeof(kProduceKey)) {
+    static_cast<void>(input_.await(kLengthBytes + sizeof(kProduceKey)));
+    return false;
+  }
+  if ((large || start.size() >= bytes) &&
+      !reserve(start.first(std::min(start.size(), bytes)), bytes))
+    return false;
   if (!input_.await(kLengthBytes + bytes)) return false;
   const Payload frame = input_.cut(kLengthBytes, bytes);
   input_.pop();
@@ -143,8 +176,8 @@ bool KafkaSession::receive() {
     }
     request.body = reader.rest();
   }
-  // The buffer of a large request would stay until the next one.
-  if (input_.empty() && input_.capacity() > kRequestBytesMax) input_.release();
+  input_.trim();
+  request.memory = account_.take();
   open_bytes_ += request.body.size();
   waiting_.push_back(std::move(request));
   return true;
@@ -157,21 +190,17 @@ bool KafkaSession::admit_size(Bytes start, std::int32_t size) {
     link_->hanging_up = true;
     return false;
   }
-  if (size >= 0 && static_cast<std::size_t>(size) <= kStrangerBytesMax) return true;
+  if (size >= 0 && static_cast<std::size_t>(size) <= net::kUnauthenticatedBytesMax) return true;
   const bool produces =
       start.size() < sizeof(kProduceKey) || load_be<std::int16_t>(start) == kProduceKey;
   const std::size_t limit = produces ? kProduceBytesMax : kRequestBytesMax;
   if (size < 0 || static_cast<std::size_t>(size) > limit) {
     break_off(fmt::format("it announces a request of {} bytes; the limit is {}", size, limit));
-  } else if (!is_trusted() && is_stranger()) {
-    break_off(fmt::format("it sends more than {} bytes without a login", kStrangerBytesMax));
+  } else if (account_.is(net::Identity::Kind::kUnauthenticated)) {
+    break_off(
+        fmt::format("it sends more than {} bytes without a login", net::kUnauthenticatedBytesMax));
   }
   return !broken_;
-}
-
-bool KafkaSession::is_stranger() const {
-  const ServiceContext& node = link_->broker.node;
-  return !check_access(*node.router.users(), node.access, link_->caller, Right::kLogin, {});
 }
 
 bool KafkaSession::start_next() {
@@ -194,10 +223,6 @@ bool KafkaSession::is_within_rate(const Waiting& next) {
   const bool writes = next.header.key == kProduceKey;
   if (!writes && next.header.key != kFetchKey) return true;
   if (!writes && link_->broker.node.router.now().monotonic_us < link_->fetch_from_us) return false;
-  // Otherwise clients could queue batches without limit, by closing and connecting again.
-  if (writes && link_->all_orphaned->held() > link_->shared->memory.bytes_max() / 2) {
-    return false;
-  }
   return admit_bytes(link_->broker.node, link_->caller,
                      writes ? RateLimits::Flow::kWrite : RateLimits::Flow::kRead,
                      writes ? next.body.size() : 0) == 0;
@@ -220,6 +245,13 @@ void KafkaSession::start(Waiting request) {
     return break_off(
         fmt::format("its request {} in version {} is malformed, or has more than {} parts",
                     api->name, header.version, Reader::kElementsMax));
+  }
+  exchange->memory = std::move(request.memory);
+  if (exchange->elements > kOverdrawnElementsMax) {
+    const auto grown = exchange->memory.grow(exchange->elements * kElementBytes);
+    if (!grown) return break_off(grown.error().message());
+  } else if (exchange->elements > kPrepaidElements) {
+    exchange->memory.overdraw(exchange->elements * kElementBytes);
   }
   running_.push_back({.exchange = exchange, .bytes = bytes, .produces = header.key == kProduceKey});
   exchange->start();
@@ -244,7 +276,16 @@ void KafkaSession::send_replies() {
   while (!running_.empty()) {
     std::vector<Payload>* const reply = running_.front().exchange->reply();
     if (reply == nullptr) return;
+    const std::size_t before = output_.bytes();
+    // The client must not take its login for a success if its user has too many connections.
+    const bool refused = broken_ && link_->login == Link::Login::kDone && !is_trusted();
+    if (refused) reply->clear();
     for (Payload& piece : *reply) output_.add(std::move(piece));
+    if (const std::size_t bytes = output_.bytes() - before; bytes > kSmallReplyBytes) {
+      auto memory = std::make_shared<net::Grant>(std::move(running_.front().exchange->memory));
+      const std::size_t covered = std::min(memory->units(), bytes);
+      account_.hold_reply(std::move(memory), covered, output_.bytes_sent() + output_.bytes());
+    }
     open_bytes_ -= running_.front().bytes;
     running_.pop_front();
   }
@@ -255,16 +296,10 @@ void KafkaSession::break_off(std::string_view why) {
   link_->hanging_up = broken_ = true;
 }
 
-void KafkaSession::account() {
-  const std::size_t receiving = input_.large_message() > 0 ? input_.capacity() : 0;
-  share_.set(receiving + open_bytes_ + output_.bytes());
-  if (is_trusted() && std::exchange(stranger_, false)) --*link_->shared->without_login;
-}
-
 void KafkaSession::sent(std::size_t bytes) {
   const bool was_full = output_.bytes() >= kOutputBytesMax;
   output_.sent(bytes);
-  account();
+  account_.sent(output_.bytes_sent());
   // Requests may wait for this, and no further byte may come for them.
   const bool more = !waiting_.empty() || !input_.empty();
   if (was_full && output_.bytes() < kOutputBytesMax && more) link_->inbox.put([] {});
@@ -276,9 +311,21 @@ void KafkaSession::release_idle() {
 }
 
 bool KafkaSession::on_tick(net::Moment now) {
-  if (throttled_) link_->inbox.put([] {});
+  const auto& login = link_->caller.login;
+  if (revocation_.expired(now,
+                          [&] { return login && is_revoked(link_->broker.node.router, *login); })) {
+    break_off("its key was revoked");
+    return true;
+  }
+  update_identity();
+  account_.settle_buffers();
+  if (throttled_ || broken_) link_->inbox.put([] {});
   const net::ServerSession::Options& options = link_->shared->options;
-  const net::Moment patience = is_memory_short() ? kShortStall : options.stall_deadline;
+  const net::Moment patience = options.stall_deadline;
+  if (account_.has_waited(now, patience)) {
+    break_off(account_.memory().exhausted().message());
+    return true;
+  }
   // A request that waits at one of our own limits is not the client's fault.
   if (input_.empty() || !wants_read()) {
     reading_.since.reset();
@@ -309,7 +356,6 @@ bool KafkaSession::finished() const {
 void KafkaSession::close() {
   drain();
   link_->inbox.close();
-  if (!running_.empty() && running_.back().produces) link_->orphaned.set(open_bytes_);
 }
 
 }  // namespace lignum::server::kafka

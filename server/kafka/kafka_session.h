@@ -10,11 +10,13 @@
 #include <string_view>
 #include <vector>
 
+#include "net/tls/login.h"
+#include "net/wire/budget.h"
 #include "net/wire/buffers.h"
 #include "net/wire/moment.h"
 #include "net/wire/rpc_session.h"
-#include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "net/wire/session_account.h"
 #include "raft/base/payload.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/exchange.h"
@@ -29,16 +31,14 @@ namespace lignum::server::kafka {
 //
 //     bytes ─► ReadBuffer ─► waiting ─ rates ─► running (exchange.h) ─► SendQueue ─► bytes
 //
-// At a limit the session stops reading. Its memory counts in the budget of all connections, by the
-// bytes that have arrived and not by the lengths that were announced. It hangs up only if it cannot
-// reply: the bytes are no request, or too many; the node's log then says why.
+// Each request holds a grant of the client's account. The session stops reading while it waits for
+// one, or at a limit. It hangs up only if it cannot reply: the bytes are no request, or too many;
+// the node's log then says why.
 class KafkaSession final : public net::Session {
  public:
   // As in Kafka. franz-go fills it.
   static constexpr std::size_t kProduceBytesMax = std::size_t{100} << 20;
   static constexpr std::size_t kRequestBytesMax = std::size_t{8} << 20;
-  // For a client that has to log in first.
-  static constexpr std::size_t kStrangerBytesMax = std::size_t{16} << 10;
   // Limits for the requests without a reply, and for the replies that the client has not taken.
   static constexpr std::size_t kOpenMax = 64;
   static constexpr std::size_t kOpenBytesMax = std::size_t{32} << 20;
@@ -51,7 +51,7 @@ class KafkaSession final : public net::Session {
 
   [[nodiscard]] bool wants_read() const override;
   [[nodiscard]] std::span<std::byte> prepare() override { return input_.prepare(); }
-  void commit(std::size_t bytes) override;
+  void commit(std::size_t bytes) override { input_.commit(bytes); }
   [[nodiscard]] bool holds_buffer() const override { return input_.holds_buffer(); }
   void release_idle() override;
   [[nodiscard]] bool advance() override;
@@ -62,7 +62,11 @@ class KafkaSession final : public net::Session {
   [[nodiscard]] bool on_tick(net::Moment now) override;
   void drain() override;
   [[nodiscard]] bool finished() const override;
-  [[nodiscard]] bool is_trusted() const override { return link_->login == Link::Login::kDone; }
+  [[nodiscard]] bool is_trusted() const override { return account_.is(net::Identity::Kind::kUser); }
+  [[nodiscard]] std::size_t buffer_bytes() const override;
+  [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
+    return account_.charge_buffers(bytes);
+  }
   [[nodiscard]] bool broken() const override { return broken_; }
   void close() override;
 
@@ -70,6 +74,7 @@ class KafkaSession final : public net::Session {
   struct Waiting {
     RequestHeader header;
     Payload body;
+    net::Grant memory{};
   };
   struct Running {
     std::shared_ptr<Exchange> exchange;
@@ -81,12 +86,12 @@ class KafkaSession final : public net::Session {
   [[nodiscard]] bool receive();
   // False, and hangs up, if the request that begins with `start` is too large.
   [[nodiscard]] bool admit_size(Bytes start, std::int32_t size);
-  // True if all connections together hold three quarters of their memory.
-  [[nodiscard]] bool is_memory_short() const;
-  // Sets paused_. It changes only during advance(), although other connections change the memory.
-  void update_pause();
-  // True if the client would have to log in.
-  [[nodiscard]] bool is_stranger() const;
+  // Gets the memory for the request of `bytes` that begins with `start`. False while it waits, or
+  // after a hang-up.
+  [[nodiscard]] bool reserve(Bytes start, std::size_t bytes);
+  [[nodiscard]] bool is_below_limits() const;
+  // Notes who the client is now. Hangs up if its user has too many connections.
+  void update_identity();
   // Starts the first request that waits. False if it has to wait longer.
   [[nodiscard]] bool start_next();
   [[nodiscard]] bool is_within_rate(const Waiting& next);
@@ -94,11 +99,9 @@ class KafkaSession final : public net::Session {
   void refuse_unknown(const RequestHeader& header);
   void send_replies();
   void break_off(std::string_view why);
-  // Reports the memory to the budget, and whether the client has a login.
-  void account();
 
   const std::shared_ptr<Link> link_;
-  net::MemoryShare share_;
+  net::SessionAccount account_;
   net::ReadBuffer input_;
   std::deque<Waiting> waiting_;
   // Oldest first.
@@ -106,14 +109,13 @@ class KafkaSession final : public net::Session {
   // Of both.
   std::size_t open_bytes_ = 0;
   net::SendQueue output_;
-  // The user is above its rate, or memory is short. The next tick looks again.
+  // The user is above its rate. The next tick looks again.
   bool throttled_ = false;
-  // Connections hold half of their memory, so this one reads on only when its batches are stored.
-  bool paused_ = false;
   bool broken_ = false;
   // Counted among the connections without a login.
   bool stranger_ = true;
   std::uint64_t received_ = 0;
+  net::RevocationTimer revocation_;
   net::Progress reading_;
   net::Progress writing_;
 };

@@ -23,6 +23,7 @@
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/service/call.h"
+#include "server/service/search.h"
 #include "server/service/sections.h"
 #include "storage/format/record_batch_reader.h"
 
@@ -88,13 +89,18 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
       part.answer->error = link.draining ? Code::kNotLeaderOrFollower : Code::kRequestTimedOut;
       return false;
     }
-    Call call{.request = {}, .payload = {}, .deadline_monotonic_us = deadline_};
+    Call call{.request = {},
+              .payload = {},
+              .deadline_monotonic_us = deadline_,
+              .caller = link.caller,
+              .cancelled = link.closed};
     wire::ReadRequest& read = *call.request.mutable_read();
     read.set_stream(part.shard.stream.value());
     read.set_shard(part.shard.shard.value());
     read.set_from_offset(part.from);
     read.set_bytes_max(kStepBytes);
     read.set_query(query_from(part.time_ms));
+    call.search = Search::of(exchange_.broker().node, call);
     // Not through ask_node(): the client gets no records, so its read rate is not charged.
     serve_in_sections(
         exchange_.router(), std::move(call),

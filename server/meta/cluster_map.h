@@ -82,13 +82,10 @@ class ClusterMap {
 // The secret by which the nodes of a cluster know each other. Pure.
 //
 // Each node has it in its data directory (server/process/credentials.h), and the keys of encrypted
-// connections follow from it. Group 0 keeps the first one, for nodes that had none.
+// connections follow from it. Group 0 stores only the public keys of the current token and of the
+// retired ones.
 
 // 64 hexadecimal digits in lower case: 32 random bytes.
 [[nodiscard]] bool is_cluster_token(std::string_view text);
-
-// kPermissionDenied unless `shown` is the token `known`. The time that it takes does not depend on
-// the digits. As long as a node knows no token it accepts everybody.
-[[nodiscard]] Result<void> check_cluster_token(std::string_view known, std::string_view shown);
 
 }  // namespace lignum::server

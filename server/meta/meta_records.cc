@@ -95,6 +95,7 @@ std::string stream_record(const net::StreamRoute& stream) {
   record.set_retention_ms(stream.retention_ms);
   record.set_retention_bytes(stream.retention_bytes);
   record.set_created_us(stream.created);
+  record.set_creator(stream.creator);
   encode_moved(stream, record);
   encode_config(stream.config, *record.mutable_config());
   return record.SerializeAsString();
@@ -132,6 +133,7 @@ Payload encode_create_stream(const CreateStreamCommand& command) {
   body.set_retention_ms(command.retention_ms);
   body.set_retention_bytes(command.retention_bytes);
   body.set_pick(command.pick);
+  body.set_creator(command.creator);
   encode_config(command.config, *body.mutable_config());
   return payload_of(out);
 }
@@ -203,9 +205,9 @@ Payload encode_add_groups(std::span<const GroupReplicas> groups) {
   return payload_of(out);
 }
 
-Payload encode_set_token(std::string_view token) {
+Payload encode_set_token(std::string_view cluster_key) {
   schema::MetaCommand out;
-  out.mutable_set_token()->set_token(token.data(), token.size());
+  out.mutable_set_token()->set_cluster_key(std::string(cluster_key));
   return payload_of(out);
 }
 
@@ -232,7 +234,9 @@ std::uint32_t command_version_of(const Payload& command) {
     case schema::MetaCommand::kBalanceOff:
       return net::kMovesCommandVersion;
     case schema::MetaCommand::kCreateStream:
-      return parsed.create_stream().config().empty() ? 0 : net::kConfigCommandVersion;
+      return parsed.create_stream().config().empty() && parsed.create_stream().creator().empty()
+                 ? 0
+                 : net::kConfigCommandVersion;
     case schema::MetaCommand::kChangeStream:
       return parsed.change_stream().config().empty() ? 0 : net::kConfigCommandVersion;
     case schema::MetaCommand::kInitCluster:
@@ -257,7 +261,7 @@ std::string MetaState::cluster_record() const {
   record.set_next_producer(next_producer_.value());
   record.set_recovery(recovery_);
   record.set_next_node(map_.next_node().value());
-  record.set_token(token_);
+  for (const std::string& key : cluster_keys_) record.add_cluster_keys(key);
   for (const net::NodeRoute& node : map_.nodes()) {
     schema::NodeRecord& out = *record.add_nodes();
     out.set_node(node.replica.node.value());
@@ -325,7 +329,6 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
   const bool initialised = !record.cluster_id().empty();
   // It sorts first: once, and before any stream.
   if (cluster_ || !streams_.empty() || record.next_stream() == 0 || record.next_producer() < 1 ||
-      (!record.token().empty() && !is_cluster_token(record.token())) ||
       (initialised && (record.cluster_id().size() != id.size() || record.groups().empty()))) {
     return fail(Errc::kCorrupt, "the cluster's record is out of bounds");
   }
@@ -340,7 +343,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
   next_stream_ = StreamId(record.next_stream());
   next_producer_ = ProducerId(record.next_producer());
   recovery_ = record.recovery();
-  token_ = record.token();
+  cluster_keys_.assign(record.cluster_keys().begin(), record.cluster_keys().end());
   std::vector<net::NodeRoute> nodes;
   for (const schema::NodeRecord& node : record.nodes()) {
     nodes.push_back({.replica = {.node = NodeId(node.node()),
@@ -388,12 +391,14 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
                           .shards = {},
                           .retention_ms = record.retention_ms(),
                           .retention_bytes = record.retention_bytes(),
-                          .created = record.created_us()};
+                          .created = record.created_us(),
+                          .creator = record.creator()};
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
   for (const schema::ConfigRecord& entry : record.config()) {
     stream.config.emplace(entry.name(), entry.value());
   }
   TRY(decode_moved(record, stream));
+  shards_by_creator_[stream.creator] += stream.shards.size();
   streams_.emplace(id, std::move(stream));
   table_ = nullptr;
   return {};

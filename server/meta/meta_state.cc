@@ -23,6 +23,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
+#include "server/access/access_table.h"
 #include "server/meta/cluster_map.h"
 #include "server/meta/placement.h"
 #include "server/meta/stream_config.h"
@@ -34,6 +35,8 @@ namespace lignum::server {
 namespace {
 
 constexpr std::uint32_t kProducersAtOnceMax = 1'000'000;
+// Beyond this number of rotations, the oldest token is forgotten.
+constexpr std::size_t kClusterKeysMax = 1000;
 
 // After a recovery from a lost quorum entries of this group may be gone, whose ids are in use in
 // others: a producer that got one of them again would be told that its first batch is a duplicate.
@@ -199,15 +202,36 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs
     return Error(Errc::kInvalidArgument,
                  fmt::format("stream limit reached ({} streams); delete some", streams_.size()));
   }
+  if (auto checked = check_shard_quota(command.creator(), command.shards()); !checked) {
+    return checked.error();
+  }
   const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
   next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);
   wanted->id = id;
   wanted->shards = place_stream(id, command.shards(), data_groups_);
   wanted->created = now;
+  wanted->creator = command.creator();
+  shards_by_creator_[command.creator()] += command.shards();
   streams_.emplace(id, *std::move(wanted));
   by_name_.emplace(command.name(), id);
   catalogue_changed(id);
   return StreamCreated{.id = id};
+}
+
+Result<void> MetaState::check_shard_quota(const std::string& creator, std::uint32_t shards) const {
+  const auto users = users_.table();
+  const auto user = users->find(creator);
+  if (user == users->end() || user->second.may(Right::kAdmin, {})) return {};
+  const auto found = shards_by_creator_.find(creator);
+  const std::uint64_t held = found == shards_by_creator_.end() ? 0 : found->second;
+  const std::uint32_t limit = user->second.max_shards.value_or(kDefaultMaxShards);
+  if (held + shards <= limit) return {};
+  // Not kOverloaded, for the same reason as at the stream limit.
+  return fail(Errc::kInvalidArgument,
+              fmt::format("user '{}' has created {} of at most {} shards, and the stream needs {}; "
+                          "delete streams, or raise the limit with: logctl users set {} "
+                          "--max-shards N",
+                          creator, held, limit, shards, creator));
 }
 
 MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
@@ -232,6 +256,9 @@ MetaOutcome MetaState::delete_stream(const std::string& name) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
   }
   const StreamId id = stream->id;
+  std::uint64_t& held = shards_by_creator_.at(stream->creator);
+  held -= stream->shards.size();
+  if (held == 0) shards_by_creator_.erase(stream->creator);
   by_name_.erase(name);
   streams_.erase(id);
   catalogue_changed(id);
@@ -292,14 +319,20 @@ MetaOutcome MetaState::add_groups(const schema::AddGroups& command) {
   return map_changed({});
 }
 
+TokenState MetaState::token_state(std::string_view cluster_key) const {
+  if (std::ranges::find(cluster_keys_, cluster_key) == cluster_keys_.end()) return TokenState::kNew;
+  return cluster_key == cluster_keys_.back() ? TokenState::kCurrent : TokenState::kRetired;
+}
+
 MetaOutcome MetaState::set_token(const schema::SetToken& command) {
-  if (!is_cluster_token(command.token())) {
-    return Error(Errc::kInvalidArgument, "a cluster's token has 64 hexadecimal digits");
+  const TokenState state = token_state(command.cluster_key());
+  if (command.cluster_key().empty() || state == TokenState::kRetired) {
+    return Error(Errc::kInvalidArgument, "the cluster key is empty, or its token was rotated");
   }
-  if (token_.empty()) {
-    token_ = command.token();
-    cluster_changed_ = true;
-  }
+  if (state == TokenState::kCurrent) return TokenSet{};
+  if (cluster_keys_.size() >= kClusterKeysMax) cluster_keys_.erase(cluster_keys_.begin());
+  cluster_keys_.push_back(command.cluster_key());
+  cluster_changed_ = true;
   return TokenSet{};
 }
 
@@ -357,10 +390,8 @@ void MetaState::set_sections(ShardKey shard, std::vector<net::Section> sections)
 
 void MetaState::reset() { *this = MetaState(); }
 
-void MetaState::begin_anew(const ClusterId& cluster, const net::NodeRoute& node,
-                           std::string_view token) {
+void MetaState::begin_anew(const ClusterId& cluster, const net::NodeRoute& node) {
   cluster_ = cluster;
-  token_ = token;
   map_ = ClusterMap();
   map_.begin({node}, data_groups_);
   // The new groups have had none.

@@ -32,6 +32,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/access/access_table.h"
 #include "server/base/state_machine.h"
 #include "server/meta/cluster_map.h"
 #include "server/meta/move_book.h"
@@ -74,6 +75,8 @@ struct CreateStreamCommand {
   // A random number that selects one of the reserved ids for the stream.
   std::uint64_t pick = 0;
   ConfigChanges config{};
+  // As in net::StreamRoute.
+  std::string creator{};
 };
 
 // Settings that are absent stay as they are.
@@ -100,7 +103,7 @@ struct ChangeStreamCommand {
 // Their numbers follow those of the groups that are there.
 [[nodiscard]] Payload encode_add_groups(std::span<const GroupReplicas> groups);
 inline constexpr std::size_t kPlacesAtOnceMax = 1000;
-[[nodiscard]] Payload encode_set_token(std::string_view token);
+[[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
 
 [[nodiscard]] Payload payload_of(const schema::MetaCommand& command);
 
@@ -147,7 +150,7 @@ class MetaState final : public StateMachine {
   void reset() override;
   // Turns the restored catalogue of a backup into that of a new cluster, of which `node` is the
   // only one. No id that the old cluster has given out since the backup is given out again.
-  void begin_anew(const ClusterId& cluster, const net::NodeRoute& node, std::string_view token);
+  void begin_anew(const ClusterId& cluster, const net::NodeRoute& node);
   // Also for a restore: the shard, which must exist, has these sections. They are consecutive.
   void set_sections(ShardKey shard, std::vector<net::Section> sections);
 
@@ -158,8 +161,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const std::optional<ClusterId>& cluster() const { return cluster_; }
   [[nodiscard]] const std::vector<GroupId>& data_groups() const { return data_groups_; }
   [[nodiscard]] const ClusterMap& map() const { return map_; }
-  // 64 hexadecimal digits; empty until it is set.
-  [[nodiscard]] const std::string& token() const { return token_; }
+  // The state of the token from which this public key is derived.
+  [[nodiscard]] TokenState token_state(std::string_view cluster_key) const;
   [[nodiscard]] const UserBook& users() const { return users_; }
   [[nodiscard]] const MoveBook& moves() const { return moves_; }
   // All stream ids assigned so far are below this.
@@ -173,6 +176,9 @@ class MetaState final : public StateMachine {
   [[nodiscard]] MetaOutcome carry_out(const schema::MetaCommand& command, TimeUs now);
   [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
   [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, TimeUs now);
+  // kInvalidArgument if `shards` more would exceed the --max-shards of the user `creator`.
+  [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,
+                                               std::uint32_t shards) const;
   [[nodiscard]] MetaOutcome change_stream(const schema::ChangeStream& command);
   [[nodiscard]] MetaOutcome delete_stream(const std::string& name);
   [[nodiscard]] MetaOutcome allocate_producers(std::uint32_t count);
@@ -193,7 +199,8 @@ class MetaState final : public StateMachine {
 
   std::optional<ClusterId> cluster_;
   std::uint32_t ring_version_ = net::kRingVersion;
-  std::string token_;
+  // Oldest first. The last one is that of the current token.
+  std::vector<std::string> cluster_keys_;
   ClusterMap map_;
   std::vector<GroupId> data_groups_;
   Epoch epoch_;
@@ -203,6 +210,8 @@ class MetaState final : public StateMachine {
   std::uint64_t recovery_ = 0;
   std::map<StreamId, net::StreamRoute> streams_;
   std::map<std::string, StreamId, std::less<>> by_name_;
+  // The number of shards in streams_, by their creator. Without entries of 0.
+  std::map<std::string, std::uint64_t> shards_by_creator_;
   UserBook users_;
   MoveBook moves_;
 

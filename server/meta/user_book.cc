@@ -58,6 +58,8 @@ void put_settings(const User& user, schema::UserSettings& out) {
   }
   out.set_write_rate(user.write_rate);
   out.set_read_rate(user.read_rate);
+  out.set_search_cpu(user.search_cpu);
+  if (user.max_shards) out.set_max_shards(*user.max_shards);
 }
 
 User read_settings(const schema::UserSettings& settings) {
@@ -65,7 +67,10 @@ User read_settings(const schema::UserSettings& settings) {
             .rules = {},
             .keys = {},
             .write_rate = settings.write_rate(),
-            .read_rate = settings.read_rate()};
+            .read_rate = settings.read_rate(),
+            .search_cpu = settings.search_cpu(),
+            .max_shards =
+                settings.has_max_shards() ? std::optional(settings.max_shards()) : std::nullopt};
   for (const schema::RuleRecord& rule : settings.rules()) {
     // A number that does not fit is no right, either.
     const auto right = static_cast<Right>(std::min(rule.right(), 255U));

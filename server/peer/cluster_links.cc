@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -20,12 +19,13 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/group/group_host.h"
 #include "server/group/meta_group.h"
-#include "server/meta/cluster_map.h"
 #include "server/peer/address_book.h"
 #include "server/peer/peer_inlet.h"
 #include "server/peer/peer_link.h"
+#include "server/router.h"
 
 namespace lignum::server {
 
@@ -87,8 +87,8 @@ ClusterLinks::ClusterLinks(const Parts& parts)
     host_.receive(std::move(message));
   };
   inlets_->members = [this] { return members_of(host_); };
-  inlets_->admit = [this](const net::ConnectionFacts& facts, const wire::NodeHello& hello) {
-    return admit(facts, hello);
+  inlets_->admit = [this](const net::ConnectionFacts& facts, const wire::NodeHello& /*hello*/) {
+    return admit(facts);
   };
   inlets_->news = [this](const net::NodeNews& news) { hear(news); };
   inlets_->lost_its_way = [this](NodeId node) {
@@ -101,7 +101,6 @@ ClusterLinks::ClusterLinks(const Parts& parts)
       // It may have been started again, and lack what it knew.
       const MutexLock lock(mutex_);
       books_.erase(node.replica.node);
-      versions_.insert_or_assign(node.replica.node, node.command_version);
     }
     if (book_.hear(address_of_route(node))) peers_.greet(node.replica.node);
     host_.router().on_meta([node](MetaGroup& meta) { meta.note_node(node); });
@@ -123,60 +122,59 @@ ClusterLinks::ClusterLinks(const Parts& parts)
 }
 
 bool ClusterLinks::is_new(const std::string& refusal) {
-  constexpr std::size_t kRefusalsMax = 100;
   const MutexLock lock(mutex_);
-  if (refusals_.size() >= kRefusalsMax) refusals_.clear();
-  return refusals_.insert(refusal).second;
-}
-
-bool ClusterLinks::is_older(NodeId node) const {
-  constexpr std::uint32_t kFirstThatEncrypts = 2;
-  {
-    const MutexLock lock(mutex_);
-    const auto heard = versions_.find(node);
-    if (heard != versions_.end()) return heard->second < kFirstThatEncrypts;
-  }
-  return std::ranges::any_of(members_of(host_), [node](const net::NodeRoute& member) {
-    return member.replica.node == node && !member.address.empty() &&
-           member.command_version < kFirstThatEncrypts;
-  });
+  return refusals_.size() < kRefusalsMax && refusals_.insert(refusal).second;
 }
 
 wire::Request ClusterLinks::hello(NodeId to) const {
-  wire::Request request = peer_hello(host_.identity().cluster, self_, to);
-  if (access_.insecure && is_older(to)) {
-    request.mutable_hello()->mutable_node()->set_token(host_.router().cluster_token());
-  }
-  return request;
+  return peer_hello(host_.identity().cluster, self_, to);
 }
 
-Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(
-    const DialledNode& to) const {
-  auto tls = tls_();
+void ClusterLinks::review_token() {
+  // Leaves the last nodes of a rolling restart alone.
+  constexpr std::int64_t kGraceUs = 30'000'000;
+  Router& router = host_.router();
+  const std::vector<net::NodeRoute> members = members_of(host_);
+  // The first node that restarts with a new token also sees other keys everywhere.
+  const bool suspect =
+      router.token_state() == TokenState::kCurrent && !router.knows_users_within(kGraceUs);
+  {
+    const MutexLock lock(mutex_);
+    std::size_t differing = 0;
+    for (const net::NodeRoute& member : members)
+      differing += other_keys_.count(member.replica.node);
+    const bool missed = suspect && 2 * differing > members.size();
+    if (router.set_missed_rotation(missed) || !missed) return;
+  }
+  report_(
+      "most nodes of the cluster have another token, so this node no longer accepts its own. If "
+      "the token was rotated, copy the file 'token' from one of them to this data directory, and "
+      "restart this node");
+}
+
+Result<std::shared_ptr<const net::TlsClient>> ClusterLinks::protection(const DialledNode& to) {
+  if (to.had_other_key) {
+    {
+      const MutexLock lock(mutex_);
+      other_keys_.insert(to.node);
+    }
+    review_token();
+  }
   // In a cluster on one machine encryption would only cost time, until there are users. A node that
   // knows of them already asks for proof.
   const bool open_machine = to.loopback && !access_.reachable && host_.router().users()->empty();
   if (open_machine && !to.wants_proof) return nullptr;
-  if ((access_.insecure || open_machine) && (!tls || is_older(to.node))) return nullptr;
   // A member that lost its data has begun another cluster there. It ends when it learns of this
   // one.
   if (open_machine && to.had_other_key) return nullptr;
-  if (tls) return tls;
-  return fail(Errc::kPermissionDenied,
-              "this node has no token; copy the file 'token' from the data directory of another "
-              "node to its own");
+  return tls_();
 }
 
-Result<void> ClusterLinks::admit(const net::ConnectionFacts& facts,
-                                 const wire::NodeHello& hello) const {
-  if (facts.has_token) return {};
+Result<void> ClusterLinks::admit(const net::ConnectionFacts& facts) const {
+  if (facts.has_token && !host_.router().rejects_token()) return {};
   // A cluster on one machine, to try things out.
   if (facts.local && !access_.reachable && host_.router().users()->empty()) return {};
-  if (access_.insecure && !facts.encrypted) {
-    return check_cluster_token(host_.router().cluster_token(), hello.token());
-  }
-  return fail(Errc::kUnauthenticated,
-              "it does not prove that it has the cluster's token, or runs an older version");
+  return fail(Errc::kUnauthenticated, "it does not prove that it has the cluster's current token");
 }
 
 net::SessionFactory ClusterLinks::sessions() const {
@@ -192,12 +190,14 @@ void ClusterLinks::learn(const net::KnownAddress& reported) {
   if (book_.learn(reported)) peers_.greet(reported.node);
 }
 
-net::PeerMessage ClusterLinks::news(NodeId to) const {
+net::PeerMessage ClusterLinks::news(NodeId to) {
   net::NodeNews news{.from = self_.replica,
                      .to = {.node = to},
                      .clock = clocks_.reading_for(to, clock_()),
                      .addresses_hash = book_.hash()};
   const MutexLock lock(mutex_);
+  // News is sent only to a node that has accepted the hello.
+  other_keys_.erase(to);
   const auto theirs = books_.find(to);
   if (theirs == books_.end() || theirs->second != news.addresses_hash) news.addresses = book_.all();
   return {.group = kMetaGroup, .body = std::move(news)};
@@ -233,7 +233,11 @@ void ClusterLinks::on_tick() {
   for (const net::NodeRoute& node : members_of(host_)) learn(address_of_route(node));
   keep_addresses();
   report_silence();
-  ++ticks_;
+  review_token();
+  if (++ticks_ % kTicksPerSilence == 0) {
+    const MutexLock lock(mutex_);
+    if (refusals_.size() >= kRefusalsMax) refusals_.clear();
+  }
   if (ticks_ > kTicksPerNews && ticks_ % kTicksPerNews != 0) return;
   for (const NodeId node : others()) peers_.greet(node);
   for (std::string& line : clocks_.changes(clock_())) report_(std::move(line));

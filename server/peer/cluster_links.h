@@ -55,7 +55,7 @@ class ClusterLinks {
     std::string meeting_point;
     // How far this node trusts those that do not encrypt.
     AccessPolicy access;
-    // Protects connections to other nodes. Null while this node has no token.
+    // Protects connections to other nodes. Never returns null.
     std::function<std::shared_ptr<const net::TlsClient>()> tls;
     // The reply to a hello.
     wire::HelloReply hello;
@@ -97,9 +97,10 @@ class ClusterLinks {
   static constexpr int kTicksPerNews = 5;
   static constexpr int kTicksToSilence = 10;
   static constexpr int kTicksPerSilence = 60;
+  static constexpr std::size_t kRefusalsMax = 100;
 
-  [[nodiscard]] wire::Request hello(NodeId to) const EXCLUDES(mutex_);
-  [[nodiscard]] net::PeerMessage news(NodeId to) const EXCLUDES(mutex_);
+  [[nodiscard]] wire::Request hello(NodeId to) const;
+  [[nodiscard]] net::PeerMessage news(NodeId to) EXCLUDES(mutex_);
   void hear(const net::NodeNews& news) EXCLUDES(mutex_);
   void learn(const net::KnownAddress& reported);
   // The members except this one, as far as they are known.
@@ -109,13 +110,14 @@ class ClusterLinks {
   void report_silence();
   [[nodiscard]] bool is_new(const std::string& refusal) EXCLUDES(mutex_);
   // See PeerInlet::Shared.
-  [[nodiscard]] Result<void> admit(const net::ConnectionFacts& facts,
-                                   const wire::NodeHello& hello) const;
+  [[nodiscard]] Result<void> admit(const net::ConnectionFacts& facts) const;
   // See Peers::Options.
-  [[nodiscard]] Result<std::shared_ptr<const net::TlsClient>> protection(
-      const DialledNode& to) const;
-  // True if the version of the node is so old that it does not encrypt.
-  [[nodiscard]] bool is_older(NodeId node) const EXCLUDES(mutex_);
+  [[nodiscard]] Result<std::shared_ptr<const net::TlsClient>> protection(const DialledNode& to)
+      EXCLUDES(mutex_);
+  // Detects that this node has missed a rotation of the token: most members show another key, and
+  // group 0 is out of reach. Nothing proves those keys, so the node only stops accepting its token,
+  // until the members show its key again. May be called from any thread.
+  void review_token() EXCLUDES(mutex_);
 
   const AccessPolicy access_;
   const std::function<std::shared_ptr<const net::TlsClient>()> tls_;
@@ -135,11 +137,12 @@ class ClusterLinks {
   std::atomic<bool> heard_anyone_{false};
   int silent_ticks_ = 0;
   mutable Mutex mutex_;
-  // The command versions in the last hellos; the catalogue may be behind, or not there yet.
-  std::map<NodeId, std::uint32_t> versions_ GUARDED_BY(mutex_);
+  // The nodes that have shown the key of another token, and have not accepted this node since.
+  std::set<NodeId> other_keys_ GUARDED_BY(mutex_);
   // What the other nodes have in their address books, by its hash.
   std::map<NodeId, std::uint64_t> books_ GUARDED_BY(mutex_);
-  // A refused node tries again several times a second. Each reason is reported once.
+  // A refused node tries again several times a second. Each reason is reported once,
+  // and at most kRefusalsMax of them in kTicksPerSilence.
   std::set<std::string> refusals_ GUARDED_BY(mutex_);
   const std::shared_ptr<PeerInlet::Shared> inlets_;
   Peers peers_;

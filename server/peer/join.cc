@@ -24,7 +24,6 @@
 #include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/meta/cluster_map.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/data_layout.h"
@@ -65,24 +64,15 @@ Result<NodeIncarnation> keep_incarnation(storage::Directory& root, NodeIncarnati
   return fresh;
 }
 
-Result<wire::Response> ask_with(const std::string& token, const JoinOptions& how,
-                                wire::Request request) {
+Result<wire::Response> ask_once(const JoinOptions& how, wire::Request request) {
   net::ClientShell client({.endpoints = {how.endpoint},
-                           .token = token,
+                           .token = how.token,
                            .insecure = how.insecure,
                            .name = "logd that joins",
                            .connect_timeout = kConnectWithin,
                            .request_timeout = kAnswerWithin});
   TRY(client.start());
   return client.ask(std::move(request), std::nullopt, net::Retry::kIdempotent);
-}
-
-Result<wire::Response> ask_once(const JoinOptions& how, wire::Request request) {
-  auto response = ask_with(how.token, how, request);
-  const bool older = !response && response.error().code() == Errc::kUnsupported;
-  if (!older || !how.insecure || how.token.empty()) return response;
-  request.mutable_join()->set_token(how.token);
-  return ask_with("", how, std::move(request));
 }
 
 Result<wire::Response> ask_until_answered(const JoinOptions& how, const wire::Request& request) {
@@ -140,8 +130,8 @@ Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how) {
                 fmt::format("{}: the reply to the join request is invalid", how.endpoint));
   }
   std::memcpy(cluster.bytes.data(), reply.cluster_id().data(), cluster.bytes.size());
-  joined.token = how.token;
-  if (how.token.empty() && is_cluster_token(reply.token())) joined.token = reply.token();
+  joined.token_file = reply.token_file();
+  joined.cluster_key = reply.cluster_key();
   // The catalogue says which other groups it gets.
   joined.bootstrap.groups = 0;
   joined.bootstrap.incarnation = incarnation;

@@ -23,8 +23,9 @@ struct Joined {
   BootstrapOptions bootstrap;
   // host:port of the members.
   std::vector<std::pair<NodeId, std::string>> addresses;
-  // What the node must keep in its data directory; empty if the cluster has none yet.
-  std::string token{};
+  // If the node has joined without a token: the member's token file, and the cluster's public key.
+  std::string token_file{};
+  std::string cluster_key{};
 };
 
 struct JoinOptions {
@@ -34,9 +35,9 @@ struct JoinOptions {
   // reached there and is lost.
   std::string address;
   // The cluster's token. Not needed while the cluster has no users, if the member serves only this
-  // machine: it tells the token then.
+  // machine: it names its token file then.
   std::string token;
-  // A member of an older version, which does not encrypt, may be shown the token in plain text.
+  // Allows plain text to another machine.
   bool insecure = false;
   // The incarnation of a node that never asked before.
   NodeIncarnation fresh;

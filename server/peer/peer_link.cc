@@ -28,6 +28,7 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/rpc/connection.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
@@ -246,8 +247,10 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
   self->connection_->start();
   // An encrypted connection has no session yet, and begins by itself.
   if (self->wake_) self->wake_();
+  // An outgoing connection never takes a slot.
+  const net::LoginSlots unused;
   while (self->open_) {
-    self->connection_->on_tick(read_clock());
+    self->connection_->on_tick(read_clock(), unused, /*requires_login=*/false);
     if (!self->open_) break;
     self->timer_.expires_after(kTick);
     co_await self->timer_.async_wait(kAwait);

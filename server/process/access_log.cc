@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -17,38 +18,46 @@
 #include "server/access/caller.h"
 #include "server/base/ports.h"
 #include "server/process/logging.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server {
 
 namespace {
 
-// Quoted where it could be taken for more than one word.
-std::string value_of(std::string_view text) {
+// Together they keep a line below Logging::kTextBytesMax, even if every byte is escaped.
+constexpr std::size_t kAccessUserBytesMax = 128;
+constexpr std::size_t kAccessNameBytesMax = 320;
+constexpr std::size_t kAccessReasonBytesMax = 512;
+
+// Truncated, and quoted where it could be taken for more than one word.
+std::string value_of(std::string_view whole, std::size_t bytes_max = kAccessUserBytesMax) {
+  std::string text(whole.substr(0, utf8_boundary(whole, bytes_max)));
+  if (text.size() < whole.size()) text += "...";
   const bool plain = !text.empty() && std::ranges::all_of(text, [](unsigned char c) {
     return c > 0x20 && c < 0x7F && c != '"' && c != '\\' && c != '=';
   });
-  if (plain) return std::string(text);
+  if (plain) return text;
   std::string quoted;
   net::add_quoted(text, quoted);
   return quoted;
 }
 
-}  // namespace
-
-std::string AccessLog::line_of(const Caller& caller, std::string_view from,
-                               const Event& event) const {
-  Holder who{.user = caller.has_token ? "token" : "nobody"};
-  if (caller.login) who = find_holder_(*caller.login);
+// `from` is an address with or without the port.
+std::string access_line(const AccessLog::Holder& who, const Caller& caller, std::string_view from,
+                        const AccessLog::Event& event) {
   std::string line = "access user=" + value_of(who.user);
   if (who.key > 0) line += fmt::format(" key={}", who.key);
+  if (caller.acts_for_others) line += " acts_for=" + value_of(caller.acts_for);
   line += fmt::format(" from={}", from);
   if (!caller.name.empty()) line += " client=" + value_of(caller.name);
   line += " action=" + value_of(event.action);
-  if (!event.name.empty()) line += " name=" + value_of(event.name);
+  if (!event.name.empty()) line += " name=" + value_of(event.name, kAccessNameBytesMax);
   if (event.failure.empty()) return line + " outcome=done";
   return line + fmt::format(" outcome={} reason={}", event.refused ? "refused" : "failed",
-                            value_of(event.failure));
+                            value_of(event.failure, kAccessReasonBytesMax));
 }
+
+}  // namespace
 
 void AccessLog::note(const Caller& caller, const Event& event) {
   note_at(std::chrono::duration_cast<std::chrono::microseconds>(
@@ -63,12 +72,24 @@ void AccessLog::note_refusal(const Caller& caller, std::string_view action, cons
 }
 
 void AccessLog::note_at(std::int64_t now_us, const Caller& caller, const Event& event) {
-  if (event.changes && !event.refused) {
-    return logging_.write(Severity::kInfo, line_of(caller, caller.address, event));
-  }
-  // Each connection has a port of its own.
+  Holder who{.user = "nobody"};
+  if (caller.login) who = find_holder_(*caller.login);
+  // The token wins over a login, which nothing has checked then.
+  if (caller.has_token) who = {.user = "token"};
+  const bool identified = caller.has_token || who.key > 0;
+  const bool audited = event.changes && !event.refused && (identified || event.failure.empty());
   const std::string_view address = caller.address;
-  std::string key = line_of(caller, address.substr(0, address.rfind(':')), event);
+  if (!audited || event.frequent) {
+    // Each connection has a port of its own.
+    std::string key = access_line(who, caller, address.substr(0, address.rfind(':')), event);
+    if (!admit(now_us, std::move(key), identified ? kUserLinesMax : kAnonymousLinesMax)) return;
+  }
+  const std::string line = access_line(who, caller, address, event);
+  if (audited) return logging_.audit(line);
+  logging_.write(event.refused ? Severity::kWarn : Severity::kInfo, line);
+}
+
+bool AccessLog::admit(std::int64_t now_us, std::string key, std::size_t limit) {
   std::map<std::string, std::uint64_t, std::less<>> before;
   std::uint64_t dropped = 0;
   bool is_new = false;
@@ -78,16 +99,16 @@ void AccessLog::note_at(std::int64_t now_us, const Caller& caller, const Event& 
       minute_ = now_us / kMinuteUs;
       before.swap(lines_);
       dropped = std::exchange(dropped_, 0);
-      refusals_ = logins_ = 0;
+      used_.clear();
     }
     const auto found = lines_.find(key);
     if (found != lines_.end()) {
       ++found->second;
-    } else if (event.refused ? refusals_ >= kRefusalsMax : logins_ >= kLoginsMax) {
+    } else if (used_[limit] >= limit) {
       ++dropped_;
     } else {
       is_new = true;
-      ++(event.refused ? refusals_ : logins_);
+      ++used_[limit];
       lines_.emplace(std::move(key), 0);
     }
   }
@@ -98,9 +119,7 @@ void AccessLog::note_at(std::int64_t now_us, const Caller& caller, const Event& 
     logging_.write(Severity::kWarn,
                    fmt::format("access: {} other lines of the last minute were left out", dropped));
   }
-  if (!is_new) return;
-  logging_.write(event.refused ? Severity::kWarn : Severity::kInfo,
-                 line_of(caller, address, event));
+  return is_new;
 }
 
 }  // namespace lignum::server

@@ -21,15 +21,16 @@ namespace lignum::server {
 //     access user=ada key=2 from=10.0.0.7:51234 client=logctl action="delete stream" name=app
 //            outcome=refused reason="..."
 //
-// (in one line). Names are escaped, and no line has any other part of a request. Every change is
-// logged. Equal logins or refusals of one machine appear once a minute; a later line has their
-// number as `count`. Beyond kRefusalsMax refusals or kLoginsMax logins a minute, only the number of
-// the others is logged, so nobody can fill the disk. Thread-safe.
+// (in one line). Values are escaped and truncated, and no line has any other part of a request.
+// Every change is logged, at every log level. Other lines that are equal for one machine appear
+// once a minute; a later line has their number as `count`. Beyond kAnonymousLinesMax such lines a
+// minute for callers without a valid key or token, or kUserLinesMax for the others, only their
+// number is logged, so they cannot fill the disk. Thread-safe.
 class AccessLog {
  public:
   static constexpr std::int64_t kMinuteUs = 60'000'000;
-  static constexpr std::size_t kRefusalsMax = 100;
-  static constexpr std::size_t kLoginsMax = 1000;
+  static constexpr std::size_t kAnonymousLinesMax = 100;
+  static constexpr std::size_t kUserLinesMax = 1000;
 
   struct Event {
     // "login", "create stream", "remove node".
@@ -40,6 +41,8 @@ class AccessLog {
     std::string_view failure{};
     bool refused = false;
     bool changes = true;
+    // A change that some clients make all the time: equal lines appear once a minute.
+    bool frequent = false;
   };
 
   // Whose key a login has, and its number; 0 if nobody has such a key.
@@ -60,9 +63,10 @@ class AccessLog {
   void note_at(std::int64_t now_us, const Caller& caller, const Event& event) EXCLUDES(mutex_);
 
  private:
-  // `from` is an address with or without the port.
-  [[nodiscard]] std::string line_of(const Caller& caller, std::string_view from,
-                                    const Event& event) const;
+  // Applies the limits to a line. `key` is the line without the port. Returns false
+  // if it is only counted.
+  [[nodiscard]] bool admit(std::int64_t now_us, std::string key, std::size_t limit)
+      EXCLUDES(mutex_);
 
   Logging& logging_;
   const FindHolder find_holder_;
@@ -70,8 +74,8 @@ class AccessLog {
   std::int64_t minute_ GUARDED_BY(mutex_) = -1;
   // Lines of this minute without the port, and how often each was repeated.
   std::map<std::string, std::uint64_t, std::less<>> lines_ GUARDED_BY(mutex_);
-  std::size_t refusals_ GUARDED_BY(mutex_) = 0;
-  std::size_t logins_ GUARDED_BY(mutex_) = 0;
+  // The number of these lines under each of the two limits.
+  std::map<std::size_t, std::size_t> used_ GUARDED_BY(mutex_);
   std::uint64_t dropped_ GUARDED_BY(mutex_) = 0;
 };
 

@@ -133,9 +133,7 @@ std::string NodeKeys::public_key() const {
   return keys_ ? keys_->public_key() : std::string();
 }
 
-namespace {
-
-std::vector<std::string> names_of(const Options& options) {
+std::vector<std::string> names_of_node(const Options& options) {
   std::vector<std::string> names = {"localhost", "127.0.0.1", "::1"};
   const auto add = [&names](std::string name) {
     // These stand for all addresses.
@@ -158,6 +156,8 @@ std::vector<std::string> names_of(const Options& options) {
   }
   return names;
 }
+
+namespace {
 
 constexpr TimeMs kCertificateDayMs = TimeMs{24} * 3600 * 1000;
 
@@ -187,7 +187,7 @@ CertificateKeeper::CertificateKeeper(const Options& options, net::TlsServer& ser
                                      std::function<void(const std::string&)> report)
     : certificate_file_(options.tls_certificate),
       key_file_(options.tls_key),
-      names_(names_of(options)),
+      names_(names_of_node(options)),
       server_(server),
       report_(std::move(report)) {}
 

@@ -57,9 +57,7 @@ class TokenFile {
 
 // The keys of this node for encrypted connections. They follow from the cluster's token.
 //
-// A node has a token from its start on, unless its data directory is older than tokens: then it
-// learns one when group 0 has it. Until then there are no keys, and encrypted connections are
-// refused. Owned by App; may be used from any thread.
+// App calls learn() before the node accepts connections. Owned by App; may be used from any thread.
 class NodeKeys {
  public:
   NodeKeys() : server_(std::make_shared<net::TlsServer>()) {}
@@ -81,6 +79,10 @@ class NodeKeys {
   std::shared_ptr<const net::ClusterKeys> keys_ GUARDED_BY(mutex_);
   std::shared_ptr<const net::TlsClient> client_ GUARDED_BY(mutex_);
 };
+
+// Returns the names and addresses by which clients reach this node: localhost, the machine's name,
+// the hosts of `listen`, `advertise` and `http`, and tls.names.
+[[nodiscard]] std::vector<std::string> names_of_node(const Options& options);
 
 // Keeps the certificate that a node shows to foreign programs, such as browsers and curl: the one
 // of the operator, whose files are read again when they change, or one that the cluster signs.

@@ -15,8 +15,8 @@ namespace lignum::server {
 // The client of the whole cluster that runs inside the node. It begins with the node itself.
 // Owned by App; HTTP, the Kafka front end and the moves of shards ask through it.
 //
-// While the cluster has no users and serves everybody, nobody logs in, and there may be nodes of
-// older versions that do not encrypt: it is a plain client then. As soon as there are users, one
+// While the cluster has no users and serves everybody, nobody logs in:
+// it is a plain client then. As soon as there are users, one
 // with the cluster's token takes its place, which acts for them. Any thread may use it.
 class InnerClients {
  public:

@@ -88,6 +88,8 @@ bool LanePorts::submit(Pool pool, WorkPool::Item& item) {
       return pools_.prepare->submit(item);
     case Pool::kIdle:
       return pools_.idle->submit(item);
+    case Pool::kSearch:
+      return pools_.search->submit(item);
   }
   return false;
 }

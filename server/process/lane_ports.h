@@ -24,6 +24,7 @@ struct Pools {
   WorkPool* background = nullptr;
   WorkPool* prepare = nullptr;
   WorkPool* idle = nullptr;
+  WorkPool* search = nullptr;
   // Gets the durations of all flushes.
   Histogram* flush_times = nullptr;
 };

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "net/logger/log_text.h"
 #include "net/logger/outputs.h"
@@ -18,12 +19,15 @@
 #include "raft/base/mutex.h"
 #include "server/base/ports.h"
 #include "server/settings/options.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server {
 
 namespace {
 
 using std::chrono::milliseconds;
+
+constexpr std::string_view kRedacted = "[redacted]";
 
 struct Look {
   std::string_view word;
@@ -47,6 +51,19 @@ std::int64_t now_in() {
   return std::chrono::duration_cast<Unit>(Clock::now().time_since_epoch()).count();
 }
 
+// Also finds keys that were truncated or mistyped.
+void redact_user_keys(std::string& text) {
+  constexpr std::string_view kPrefix = "lgn_";
+  constexpr std::size_t kDigitsMin = 16;
+  constexpr std::string_view kDigits =
+      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  for (std::size_t at = text.find(kPrefix); at != std::string::npos; at = text.find(kPrefix, at)) {
+    at += kPrefix.size();
+    const std::size_t digits = std::min(text.find_first_not_of(kDigits, at), text.size()) - at;
+    if (digits >= kDigitsMin) text.replace(at, digits, kRedacted);
+  }
+}
+
 }  // namespace
 
 Logging::Logging(const LoggingOptions& options)
@@ -63,7 +80,7 @@ void Logging::write(Severity severity, std::string_view text) {
   if (text == repeated_ && now == repeats_since_s_) {
     if (++repeats_ > kRepeatsMax) return;
   } else {
-    if (repeats_ > kRepeatsMax) {
+    if (repeats_ > kRepeatsMax && shows(Severity::kWarn)) {
       emit(Severity::kWarn,
            fmt::format("the line before was repeated {} more times", repeats_ - kRepeatsMax));
     }
@@ -71,7 +88,32 @@ void Logging::write(Severity severity, std::string_view text) {
     repeats_ = 1;
     repeats_since_s_ = now;
   }
-  emit(severity, text);
+  emit(severity, sanitize(text));
+}
+
+void Logging::audit(std::string_view text) {
+  const MutexLock lock(mutex_);
+  emit(Severity::kInfo, sanitize(text));
+}
+
+void Logging::redact(std::string secret) {
+  const MutexLock lock(mutex_);
+  secret_ = std::move(secret);
+}
+
+std::string Logging::sanitize(std::string_view text) const {
+  // With room for a secret that the final cut would split.
+  const std::string_view head = text.substr(0, 2 * kTextBytesMax);
+  std::string clean = visible(head);
+  redact_user_keys(clean);
+  std::size_t at = 0;
+  while (!secret_.empty() && (at = clean.find(secret_, at)) != std::string::npos) {
+    clean.replace(at, secret_.size(), kRedacted);
+    at += kRedacted.size();
+  }
+  if (clean.size() <= kTextBytesMax && head.size() == text.size()) return clean;
+  clean.resize(utf8_boundary(clean, kTextBytesMax));
+  return clean + "... (truncated)";
 }
 
 std::string Logging::line_of(Severity severity, std::string_view text) const {
@@ -94,7 +136,6 @@ std::string Logging::line_of(Severity severity, std::string_view text) const {
 }
 
 void Logging::emit(Severity severity, std::string_view text) {
-  if (!shows(severity)) return;
   const auto put = [this](std::string_view line, milliseconds patience) REQUIRES(mutex_) {
     if (cut_ && !net::write_some(options_.fd, "\n", milliseconds(0)).empty()) return false;
     const std::string_view left = net::write_some(options_.fd, line, patience);

@@ -36,6 +36,10 @@ struct LoggingOptions {
 // most kRepeatsMax times per second; further repetitions are only counted, and their number is
 // logged at the end.
 //
+// Texts may quote what a client has sent. So every line is sanitized here: keys of users and the
+// token are redacted, control characters and invalid UTF-8 become \xNN, and the text is truncated
+// at kTextBytesMax.
+//
 // A line is written by the thread that logs it, so it is there when the process ends in the next
 // moment. That is why this is not a lignum::Logger, which queues its lines. But a reader of stderr
 // that stops (a log collector that hangs, a stopped terminal) must not block a lane with all its
@@ -50,6 +54,10 @@ class Logging {
   Logging& operator=(const Logging&) = delete;
 
   void write(Severity severity, std::string_view text) EXCLUDES(mutex_);
+  // Writes a line with severity info, whatever the level is, and however often it is repeated.
+  void audit(std::string_view text) EXCLUDES(mutex_);
+  // From now on `secret` is replaced wherever it appears. It takes the place of an earlier one.
+  void redact(std::string secret) EXCLUDES(mutex_);
 
   // `level` is trace, debug, info, warn or error; otherwise fails with kInvalidArgument. Returns
   // the previous level.
@@ -59,16 +67,19 @@ class Logging {
   // How often the same text is written in one second.
   static constexpr std::uint32_t kRepeatsMax = 10;
   static constexpr std::chrono::milliseconds kWaitMax{50};
+  static constexpr std::size_t kTextBytesMax = 8192;
 
  private:
   [[nodiscard]] bool shows(Severity severity) const;
   [[nodiscard]] std::string line_of(Severity severity, std::string_view text) const;
+  [[nodiscard]] std::string sanitize(std::string_view text) const REQUIRES(mutex_);
   void emit(Severity severity, std::string_view text) REQUIRES(mutex_);
 
   const LoggingOptions options_;
   // Index into kLogLevels.
   std::atomic<std::size_t> level_;
   Mutex mutex_;
+  std::string secret_ GUARDED_BY(mutex_);
   std::string repeated_ GUARDED_BY(mutex_);
   std::uint32_t repeats_ GUARDED_BY(mutex_) = 0;
   std::int64_t repeats_since_s_ GUARDED_BY(mutex_) = 0;

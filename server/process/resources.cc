@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <sys/types.h>
 #include <unistd.h>
+#include <ctime>
 
 #include <algorithm>
 #include <array>
@@ -20,9 +21,12 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <thread>
 #include <utility>
 
 #include "net/text/quantity_text.h"
+#include "net/wire/budget.h"
+#include "net/wire/login_slots.h"
 #include "server/base/ports.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
@@ -51,6 +55,13 @@ std::int64_t process_cpu_us() {
   constexpr std::int64_t kSecond = 1'000'000;
   return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * kSecond + usage.ru_utime.tv_usec +
          usage.ru_stime.tv_usec;
+}
+
+std::int64_t thread_cpu_us() {
+  timespec time{};
+  // NOLINTNEXTLINE(misc-include-cleaner): POSIX declares both in <time.h>
+  if (::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time) != 0) return 0;
+  return std::int64_t{time.tv_sec} * 1'000'000 + time.tv_nsec / 1000;
 }
 
 std::string user_name() {
@@ -94,8 +105,11 @@ namespace fs = std::filesystem;
 // Of one group.
 constexpr std::uint64_t kCacheMin = std::uint64_t{64} << 10;
 constexpr std::uint64_t kCacheMax = std::uint64_t{8} << 20;
-// One message of the largest size is always taken.
-constexpr std::uint64_t kMessagesMin = std::uint64_t{17} << 20;
+// With these, a batch of the largest size always fits.
+constexpr std::uint64_t kCallersMin = std::uint64_t{30} << 20;
+constexpr std::uint64_t kInternalMin = std::uint64_t{18} << 20;
+// One unpacked batch.
+constexpr std::uint64_t kScratchMin = std::uint64_t{16} << 20;
 // Heaps of malloc: each keeps some of what was freed.
 constexpr int kArenasMax = 4;
 // Megabytes come and go with every read and every batch: getting them from the kernel each time
@@ -147,6 +161,29 @@ std::uint64_t machine_bytes(const fs::path& root) {
   return in >> name >> kilobytes && name == "MemTotal:" ? kilobytes * 1024 : kNoLimit;
 }
 
+net::Budgets make_budgets(const MemoryPlan& plan, std::uint64_t files,
+                          std::size_t connections_max) {
+  // Login slots and authenticated connections share the files that storage does not need.
+  const std::size_t sockets = connections_within(files, SIZE_MAX / 2);
+  const std::size_t slots =
+      std::clamp<std::size_t>(sockets / 4, 1, net::LoginSlots::Options().slots);
+  // One user gets half of the pool.
+  const std::size_t connections = std::min(2 * connections_max, sockets - slots);
+  const std::size_t cores = std::thread::hardware_concurrency();
+  return {.memory = net::Budget(
+              {.name = "memory", .units = plan.callers, .bytes = true, .setting = "limits.memory"}),
+          .internal_memory = net::Budget({.name = "internal memory",
+                                          .units = plan.internal,
+                                          .bytes = true,
+                                          .setting = "limits.memory"}),
+          .workers = net::Budget({.name = "HTTP worker", .units = 256}),
+          .follows = net::Budget({.name = "live tail", .units = 256}),
+          .searches = net::Budget({.name = "search", .units = std::max<std::size_t>(2 * cores, 8)}),
+          .connections = net::Budget(
+              {.name = "connection", .units = connections, .setting = "limits.connections"}),
+          .logins = net::LoginSlots({.slots = slots, .bytes = plan.logins})};
+}
+
 }  // namespace
 
 MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
@@ -159,8 +196,15 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
   }
   const std::uint64_t caches = plan.total / 8;
   plan.cache = std::clamp<std::uint64_t>(caches / (groups + 1), kCacheMin, kCacheMax);
-  const std::uint64_t rest = plan.total - std::min(plan.total, MemoryPlan::kFixed + caches);
-  plan.messages = std::max<std::uint64_t>(rest / MemoryPlan::kCopies, kMessagesMin);
+  plan.finder = plan.total / 8;
+  plan.logins = std::min<std::uint64_t>(plan.total / 16, net::LoginSlots::Options().bytes);
+  const std::uint64_t scratch = std::max(plan.total / 16, kScratchMin);
+  const std::uint64_t reserved =
+      MemoryPlan::kFixed + scratch + plan.cache * (groups + 1) + plan.finder + plan.logins;
+  const std::uint64_t rest = plan.total - std::min(plan.total, reserved);
+  plan.internal = std::max(rest / 8, kInternalMin);
+  plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);
+  plan.planned = reserved + plan.internal + plan.callers;
   plan.kept = std::clamp<std::uint64_t>(plan.total / 64, kKeptMin, kKeptMax);
   return plan;
 }
@@ -204,7 +248,9 @@ std::uint64_t memory_limit(const std::filesystem::path& root) {
 
 Resources::Resources(const Options& options, Logging& logging)
     : files_(raise_file_limit().now),
-      connections_(connections_within(files_, options.connections_max)) {
+      connections_(connections_within(files_, options.connections_max)),
+      memory_(plan_memory(options.memory_max, memory_limit(), options.groups)),
+      budgets_(make_budgets(memory_, files_, options.connections_max)) {
   const std::size_t wanted = options.connections_max + kFilesBesideConnections;
   if (files_ < wanted) {
     logging.write(Severity::kWarn,
@@ -215,8 +261,14 @@ Resources::Resources(const Options& options, Logging& logging)
   }
   const std::uint64_t limit = memory_limit();
   const std::optional<std::uint64_t>& asked = options.memory_max;
-  memory_ = plan_memory(asked, limit, options.groups);
   tune_malloc(memory_);
+  if (memory_.planned > memory_.total) {
+    logging.write(
+        Severity::kWarn,
+        fmt::format(
+            "limits.memory is {}, but under load this node may need {} MiB: raise limits.memory",
+            exact_size(memory_.total), (memory_.planned >> 20) + 1));
+  }
   if (asked && limit != 0 && *asked > limit) {
     logging.write(Severity::kWarn,
                   fmt::format("limits.memory is {}, but the machine or the container has only {}: "

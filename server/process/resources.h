@@ -10,6 +10,8 @@
 #include <string>
 #include <utility>
 
+#include "net/wire/budget.h"
+#include "net/wire/session_account.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
 
@@ -22,6 +24,8 @@ namespace lignum::server {
 [[nodiscard]] std::pair<std::uint64_t, std::uint64_t> disk_use(const std::string& path);
 // User and system time since the start of the process, in microseconds.
 [[nodiscard]] std::int64_t process_cpu_us();
+// The same for the calling thread.
+[[nodiscard]] std::int64_t thread_cpu_us();
 
 // The user that the process runs as: its name, or its number if it has none.
 [[nodiscard]] std::string user_name();
@@ -50,19 +54,24 @@ inline constexpr std::size_t kFilesBesideConnections = 4096;
 // divided once, at the start:
 //
 //     fixed     code, threads, the state database, indexes of logs
+//     scratch   the batches that the I/O threads are unpacking to validate them
 //     cache     the newest records of every group, for readers that follow
-//     messages  requests and replies of all connections. There are up to kCopies copies of each
-//     byte
-//               of a request: one as received, and two on the way to the disk
-//
-// A request that finds no room is refused with kOverloaded, and clients repeat it.
+//     finder    the search index that is being built
+//     logins    connections that have not authenticated (net::LoginSlots)
+//     internal  requests of the nodes' own clients (net::Budgets::internal_memory)
+//     callers   the rest: requests, replies and connection buffers (net::Budgets::memory)
 struct MemoryPlan {
   static constexpr std::uint64_t kDefault = std::uint64_t{512} << 20;
   static constexpr std::uint64_t kFixed = std::uint64_t{32} << 20;
-  static constexpr std::uint64_t kCopies = 3;
+  static constexpr std::uint64_t kCopies = net::SessionAccount::kCopies;
 
   std::uint64_t total = kDefault;
-  std::uint64_t messages = 0;
+  // The sum of the parts. Above `total` if that cannot hold the smallest useful pools.
+  std::uint64_t planned = 0;
+  std::size_t callers = 0;
+  std::size_t internal = 0;
+  std::size_t logins = 0;
+  std::size_t finder = 0;
   // For each group.
   std::size_t cache = 0;
   // How much freed memory malloc may keep, in one piece.
@@ -97,6 +106,8 @@ class Resources {
   // How many connections of clients are allowed.
   [[nodiscard]] std::size_t connections() const { return connections_; }
   [[nodiscard]] const MemoryPlan& memory() const { return memory_; }
+  // The pools that callers share.
+  [[nodiscard]] const net::Budgets& budgets() const { return budgets_; }
 
   // Returns memory that malloc keeps after a burst to the system. `traffic` counts the bytes that
   // were received and sent since the start. Called about once a second.
@@ -106,6 +117,7 @@ class Resources {
   std::uint64_t files_ = 0;
   std::size_t connections_ = 0;
   MemoryPlan memory_;
+  net::Budgets budgets_;
   // At the last call.
   std::uint64_t traffic_ = 0;
 };

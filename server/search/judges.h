@@ -64,6 +64,7 @@ class RecordCounter final : public storage::BatchJudge {
 
   // After the search.
   [[nodiscard]] const Counts& counts() const { return counts_; }
+  [[nodiscard]] Counts take_counts() { return std::move(counts_); }
 
  private:
   // A record that look() has found.

@@ -12,11 +12,14 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "server/access/rate_limits.h"
 #include "server/group/data_group.h"
 #include "server/group/requests.h"
 #include "server/meta/stream_config.h"
 #include "server/router.h"
 #include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/rates.h"
 #include "server/service/sections.h"
 #include "server/service/services.h"
 #include "server/shard/producer_table.h"
@@ -77,7 +80,8 @@ Result<void> check_keys(const net::StreamRoute& stream, Bytes batch) {
 
 }  // namespace
 
-void serve_append(const Router& router, Call call, Respond respond) {
+void serve_append(const ServiceContext& context, Call call, Respond respond) {
+  const Router& router = context.router;
   const wire::AppendRequest& wanted = call.request.append();
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
   const auto table = router.table();
@@ -89,10 +93,16 @@ void serve_append(const Router& router, Call call, Respond respond) {
   if (call.from_kafka && summary && summary->event_time_min <= kNoTimestamp) {
     auto timed = with_times(call.payload.bytes(), router.now().wall_us / 1000);
     if (!timed) return respond(failure(timed.error()));
+    if (call.memory && timed->size() > call.payload.size())
+      call.memory->overdraw(timed->size() - call.payload.size());
     call.payload = *std::move(timed);
     summary = validate_batch(call.payload.bytes());
   }
   if (!summary) return respond(failure(summary.error()));
+  // The batch was admitted with its compressed size.
+  if (!call.caller.acts_for_others) {
+    charge_bytes(context, call.caller, RateLimits::Flow::kWrite, summary->saved_bytes);
+  }
   if (const auto keyed = check_keys(**stream, call.payload.bytes()); !keyed) {
     return respond(failure(keyed.error()));
   }
@@ -109,7 +119,9 @@ void serve_append(const Router& router, Call call, Respond respond) {
                         .kept_from = (*stream)->oldest(shard.shard).first,
                         .keeps_order = call.from_kafka,
                         // A Kafka client with acks=0 may close as soon as it has sent its batches.
-                        .abandoned = call.from_kafka ? nullptr : call.closed};
+                        .abandoned = call.from_kafka ? nullptr : call.closed,
+                        .account = std::move(call.account.name),
+                        .not_before_us = call.not_before_us};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
   // Shared with the refusal below: exactly one of the two ways uses it.
   auto back = std::make_shared<Respond>(std::move(respond));

@@ -18,7 +18,6 @@
 
 #include <fmt/format.h>
 #include "net/proto/client.pb.h"
-#include "net/query/query.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "net/wire/message.h"
@@ -80,7 +79,6 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
         reply_(*answer_.response.mutable_bulk()) {}
 
   void begin() {
-    if (request_.has_read()) query_ = query_of(request_.read());
     const auto sent = context_.router.on_group(
         GroupId(request_.group()), [self = shared_from_this()](DataGroup& group) {
           if (self->request_.has_read()) return self->begin_reads(group);
@@ -185,10 +183,11 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     if (shard.has_after_us()) read.set_after_us(shard.after_us());
     if (read.has_count()) read.mutable_count()->set_below_offset(shard.below_offset());
     if (read.has_count_more()) read.mutable_count_more()->set_below_offset(shard.below_offset());
-    read_now(group, read, query_, [self = shared_from_this(), &group, slot](Answer answer) {
-      self->wave_[slot] = std::move(answer);
-      if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
-    });
+    read_now(group, read, call_.search, call_.memory,
+             [self = shared_from_this(), &group, slot](Answer answer) {
+               self->wave_[slot] = std::move(answer);
+               if (--self->open_reads_ == 0 && self->collect_wave()) self->run_waves(group);
+             });
   }
 
   // Adds the answers of a wave to the reply. False if it has failed the request instead: the group
@@ -263,7 +262,6 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   wire::BulkReply& reply_;
 
   // The remaining members serve reads only.
-  std::optional<query::Query> query_;
   std::shared_ptr<const bool> group_alive_;
   std::vector<Unread> unread_;
   // The first of unread_ in the current wave.

@@ -15,6 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -24,6 +25,8 @@
 #include "server/service/rights.h"
 
 namespace lignum::server {
+
+class Search;
 
 // The reply: the header, and the pieces of the payload in order.
 struct Answer {
@@ -43,11 +46,21 @@ struct Call {
   Caller caller{};
   // Becomes true when the connection closes: nobody waits for the answer any more. May be null.
   std::shared_ptr<const std::atomic<bool>> closed{};
+  // Of a search: becomes true when its client cancels it or has left. May be null.
+  std::shared_ptr<const std::atomic<bool>> cancelled{};
   // The Kafka front end has made it, and has held the caller to its rates. An append then follows
   // Kafka's rules for forgotten producers and for records without a time.
   bool from_kafka = false;
   // Of an append: the section to send it to, in place of the newest one.
   std::optional<net::Section> section{};
+  // Of an append whose user is above its rate: the monotonic time until which it waits.
+  std::int64_t not_before_us = 0;
+  // Who is charged for the request in ServiceContext::budgets. Set by dispatch().
+  net::Account account{};
+  // The grant that a read grows for its reply, before it responds. Null: not charged.
+  std::shared_ptr<net::Grant> memory{};
+  // Set for a search before it is passed to the read services (search.h).
+  std::shared_ptr<Search> search{};
 };
 
 // Time limit of requests without a deadline.

@@ -20,11 +20,12 @@
 #include "server/group/meta_group.h"
 #include "server/group/placer.h"
 #include "server/group/requests.h"
-#include "server/meta/cluster_map.h"
 #include "server/router.h"
 #include "server/service/call.h"
+#include "server/service/dispatch.h"
 #include "server/service/rights.h"
 #include "server/service/services.h"
+#include "storage/format/data_layout.h"
 
 namespace lignum::server {
 
@@ -159,33 +160,30 @@ void serve_cluster(const Router& router, const Call& call, Respond respond) {
            }}](MetaGroup& meta) mutable { meta.when_changed(std::move(waiter)); });
 }
 
-bool shows_token(const Router& router, const AccessPolicy& access, const wire::Request& request) {
-  return access.insecure && request.has_join() &&
-         check_cluster_token(router.cluster_token(), request.join().token()).has_value();
-}
-
-void serve_join(const Router& router, const AccessPolicy& access, const Call& call,
-                Respond respond) {
+void serve_join(const ServiceContext& context, const Call& call, Respond respond) {
   const wire::JoinRequest& join = call.request.join();
-  const bool tells_token = !call.caller.has_token && !access.reachable && router.users()->empty();
   AddNodeRequest request{.incarnation = NodeIncarnation(join.incarnation()),
                          .address = join.address(),
                          .command_version = join.command_version(),
                          .deadline_monotonic_us = call.deadline_monotonic_us};
-  router.on_meta([&router, request = std::move(request), tells_token,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.add_node(request, [&router, tells_token, respond = std::move(respond)](
+  context.router.on_meta([&context, request = std::move(request), has_token = call.caller.has_token,
+                          respond = std::move(respond)](MetaGroup& meta) mutable {
+    meta.add_node(request, [&context, has_token, respond = std::move(respond)](
                                const std::expected<JoinOutcome, Refusal>& joined) mutable {
       if (!joined) return respond(failure(joined.error()));
       Answer answer;
       wire::JoinReply& reply = *answer.response.mutable_join();
       reply.set_cluster_id(joined->cluster.bytes.data(), joined->cluster.bytes.size());
       reply.set_node(joined->node.value());
-      if (tells_token) reply.set_token(router.cluster_token());
+      if (!has_token) {
+        // Any process on this machine may ask. The file's permissions decide who gets the token.
+        reply.set_token_file(context.facts.data_directory + "/" + storage::kTokenFileName);
+        reply.set_cluster_key(context.facts.cluster_key());
+      }
       for (const ReplicaId& member : joined->first_members) {
         encode_node({.replica = member, .address = {}}, *reply.add_first_members());
       }
-      const auto table = router.table();
+      const auto table = context.router.table();
       for (const net::NodeRoute& node : table->nodes()) encode_node(node, *reply.add_nodes());
       respond(std::move(answer));
     });

@@ -138,16 +138,25 @@ std::string_view state_name(Membership::Phase phase) {
   return "stable";
 }
 
-// Adds all shards of the streams that a consumer group reads. `shards` have an offset or a member.
+// The names that the caller may see.
+struct VisibleNames {
+  StreamFilter group;
+  StreamFilter stream;
+};
+
+// Adds all shards of the visible streams that a consumer group reads. `shards` have an offset or a
+// member.
 void add_shards(const ConsumersView& view, std::map<ShardKey, wire::ConsumedShard> shards,
-                const net::RoutingTable& table, wire::ConsumerGroupInfo& info) {
+                const net::RoutingTable& table, const StreamFilter& visible,
+                wire::ConsumerGroupInfo& info) {
   std::set<StreamId> streams;
   for (const auto& [key, shard] : shards) streams.insert(key.stream);
   for (const std::uint64_t id : view.members.unread_streams()) streams.insert(StreamId(id));
   // Shards without an offset are listed too, or their records would be missing from the lag.
   for (const StreamId id : streams) {
     const net::StreamRoute* const stream = table.find(id);
-    for (std::uint32_t number = 0; stream != nullptr && number < stream->shards.size(); ++number) {
+    if (stream == nullptr || !visible(stream->name)) continue;
+    for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
       wire::ConsumedShard& shard = *info.add_shards();
       const auto known = shards.find({.stream = id, .shard = ShardNumber(number)});
       if (known != shards.end()) shard = std::move(known->second);
@@ -159,7 +168,7 @@ void add_shards(const ConsumersView& view, std::map<ShardKey, wire::ConsumedShar
 }
 
 void encode_view(const ConsumersView& view, const net::RoutingTable& table,
-                 wire::ConsumerGroupInfo& info) {
+                 const StreamFilter& visible, wire::ConsumerGroupInfo& info) {
   info.set_state(std::string(state_name(view.phase)));
   info.set_protocol(view.members.protocol());
   info.set_active_us(view.active);
@@ -179,16 +188,16 @@ void encode_view(const ConsumersView& view, const net::RoutingTable& table,
     out.set_client(member.client());
     out.set_host(member.host());
   }
-  add_shards(view, std::move(shards), table, info);
+  add_shards(view, std::move(shards), table, visible, info);
 }
 
 Answer list_page(const Coordinator& coordinator, const ConsumerKey& key, const std::string& after,
-                 const StreamFilter& visible, const net::RoutingTable& table) {
+                 const VisibleNames& visible, const net::RoutingTable& table) {
   wire::ConsumerGroups page;
   std::size_t bytes = 0;
   for (const std::string& name :
        key.name.empty() ? coordinator.names(key.home) : std::vector{key.name}) {
-    if (name <= after || !visible(name)) continue;
+    if (name <= after || !visible.group(name)) continue;
     if (bytes > kConsumersPageBytes) {
       page.set_more(true);
       break;
@@ -197,7 +206,7 @@ Answer list_page(const Coordinator& coordinator, const ConsumerKey& key, const s
     if (!view) continue;
     wire::ConsumerGroupInfo& info = *page.add_groups();
     info.set_name(name);
-    encode_view(*view, table, info);
+    encode_view(*view, table, visible.stream, info);
     bytes += info.ByteSizeLong();
   }
   Answer answer = consumers_reply();
@@ -211,12 +220,15 @@ Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Cal
   CommittedOffsets offsets;
   for (const wire::ConsumedShard& each : call.request.consumers().set_offsets().offsets()) {
     const ShardKey key{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
+    // First, so that the number of shards of a foreign stream stays unknown.
+    if (const net::StreamRoute* const stream = table.find(key.stream)) {
+      TRY(check_need(context.router, context.access, call.caller,
+                     {.right = Right::kRead, .name = stream->name, .id = stream->id}));
+    }
     if (!table.group_of(key)) {
       return fail(Errc::kNotFound,
                   fmt::format("there is no shard {} of stream {}", each.shard(), each.stream()));
     }
-    TRY(check_need(context.router, context.access, call.caller,
-                   {.right = Right::kRead, .name = table.find(key.stream)->name}));
     offsets[key].offset = each.committed();
   }
   return offsets;
@@ -244,14 +256,19 @@ void ask_coordinator(const ServiceContext& context, const Call& call, Router::Ta
   const auto sent = context.router.on_group(
       home->group,
       [key = home->key, request = call.request.consumers(), offsets = *std::move(offsets),
-       visible = visible_streams(context.router, context.access, call.caller, Right::kGroup),
-       table = std::move(table), back](DataGroup& group) {
+       visible =
+           VisibleNames{
+               .group = visible_streams(context.router, context.access, call.caller, Right::kGroup),
+               .stream = visible_streams(context.router, context.access, call.caller)},
+       user = acting_user_name(*context.router.users(), call.caller), table = std::move(table),
+       back](DataGroup& group) {
         const auto tell = [&group, back](Decision<void> decision) {
           (*back)(reply_to_decision(decision, group));
         };
         Coordinator& coordinator = group.coordinator();
         if (request.has_forget()) return coordinator.forget(key, tell);
-        if (request.has_set_offsets()) return coordinator.commit(key, {}, offsets, tell);
+        if (request.has_set_offsets())
+          return coordinator.commit(key, {.user = user}, offsets, tell);
         coordinator.when_current([&coordinator, key, after = request.list().after(), visible, table,
                                   tell, back](Decision<void> current) {
           if (!current) return tell(current);

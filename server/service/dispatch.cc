@@ -8,9 +8,13 @@
 #include <memory>
 #include <new>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "net/proto/client.pb.h"
+#include "net/query/query.h"
+#include "net/wire/budget.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
@@ -20,6 +24,7 @@
 #include "server/service/node.h"
 #include "server/service/rates.h"
 #include "server/service/rights.h"
+#include "server/service/search.h"
 #include "server/service/sections.h"
 #include "server/service/services.h"
 
@@ -30,6 +35,7 @@ namespace {
 void serve(const ServiceContext& context, Call call, Respond respond) {
   if (is_for_another_node(context, call))
     return forward_request(context, std::move(call), std::move(respond));
+  call.search = Search::of(context, call);
   const Router& router = context.router;
   using Body = wire::Request::BodyCase;
   switch (call.request.body_case()) {
@@ -40,7 +46,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kInitProducer:
       return serve_init_producer(router, call, std::move(respond));
     case Body::kAppend:
-      return serve_append(router, std::move(call), std::move(respond));
+      return serve_append(context, std::move(call), std::move(respond));
     case Body::kRead:
     case Body::kOffsets:
     case Body::kTrim:
@@ -60,11 +66,11 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     case Body::kDeleteStream:
       return serve_delete_stream(router, call, std::move(respond));
     case Body::kStat:
-      return serve_stat(router, context.facts, std::move(respond));
+      return serve_stat(context, call, std::move(respond));
     case Body::kSetLogLevel:
       return serve_set_log_level(context.facts, call, std::move(respond));
     case Body::kJoin:
-      return serve_join(router, context.access, call, std::move(respond));
+      return serve_join(context, call, std::move(respond));
     case Body::kRemoveNode:
       return serve_remove_node(router, call, std::move(respond));
     case Body::kDrainNode:
@@ -86,6 +92,7 @@ void serve(const ServiceContext& context, Call call, Respond respond) {
     // The session answers these.
     case Body::kHello:
     case Body::kPing:
+    case Body::kCancel:
     // Only older versions told the token.
     case Body::kToken:
     case Body::BODY_NOT_SET:
@@ -110,8 +117,8 @@ bool tells_content(const wire::Request& request) {
          request.has_read_group() || request.has_watch();
 }
 
-// If the users change while a request is served, its caller is checked again before the reply
-// leaves. So a waiting read ends when its right is taken away.
+// If the users change or become stale while a request is served, its caller is checked again before
+// the reply leaves. So a waiting read ends when its right is taken away.
 Respond checked_again(const ServiceContext& context, const Call& call, Respond respond) {
   auto asked =
       std::make_shared<const Call>(Call{.request = call.request,
@@ -121,7 +128,9 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
   return [&context, asked = std::move(asked), users = context.router.users(),
           respond = std::move(respond)](Answer answer) mutable {
     const Router& router = context.router;
-    if (answer.response.has_failure() || router.users() == users) return respond(std::move(answer));
+    const bool unchanged = router.users() == users && !router.rejects_token() &&
+                           (users->empty() || trusts_users(router, context.access));
+    if (answer.response.has_failure() || unchanged) return respond(std::move(answer));
     Check check = [&context, asked] {
       return check_request(context.router, context.access, asked->caller, asked->request);
     };
@@ -136,8 +145,29 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
   };
 }
 
+// Clients stay with a node that is unavailable. But if its users have expired it may be isolated,
+// and kNotLeader makes them try the others.
+Answer reply_to_refusal(const ServiceContext& context, const Error& refusal) {
+  const bool expired = refusal.code() == Errc::kUnavailable && !context.router.users()->empty() &&
+                       !trusts_users(context.router, context.access);
+  return failure(expired ? Error(Errc::kNotLeader, refusal.message()) : refusal);
+}
+
+// A read keeps its compiled query while it waits. Internal requests were charged on the entry node.
+Result<void> charge_query(const ServiceContext& context, const Call& call) {
+  const wire::Request& request = call.request;
+  const std::string& text = (request.has_bulk() ? request.bulk().read() : request.read()).query();
+  if (!call.memory || !text.contains('~')) return {};
+  const net::Identity identity = identify(context.router, context.access, call.caller);
+  if (identity.kind == net::Identity::Kind::kInternal) return {};
+  return call.memory->grow(query::Query::memory_bound(text));
+}
+
 void serve_safely(const ServiceContext& context, Call call, const std::shared_ptr<Respond>& back) {
   if (auto refused = refuse_by_rate(context, call)) return (*back)(*std::move(refused));
+  if (auto refused = refuse_by_quota(context, call)) return (*back)(*std::move(refused));
+  if (const auto charged = charge_query(context, call); !charged)
+    return (*back)(failure(charged.error()));
   std::optional<Caller> reader;
   if (call.request.has_read() || call.request.bulk().has_read()) reader = call.caller;
   try {
@@ -159,7 +189,9 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
   const std::int64_t asked = std::int64_t{call.request.deadline_ms()} * 1000;
   call.deadline_monotonic_us = context.router.now().monotonic_us +
                                (asked == 0 ? kDefaultDeadlineUs : std::min(asked, kDeadlineMaxUs));
-  if (shows_token(context.router, context.access, call.request)) call.caller.has_token = true;
+  call.account = {.name = account_name(context.router, call.caller),
+                  .direction = call.request.has_append() ? net::Account::Direction::kWrite
+                                                         : net::Account::Direction::kRead};
   if (tells_content(call.request)) respond = checked_again(context, call, std::move(respond));
   const auto back = std::make_shared<Respond>(std::move(respond));
   auto allowed = check_request(context.router, context.access, call.caller, call.request);
@@ -171,7 +203,7 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
         return check_request(context.router, context.access, held->caller, held->request);
       },
       [&context, held, back](const Result<void>& checked) {
-        if (!checked) return (*back)(failure(checked.error()));
+        if (!checked) return (*back)(reply_to_refusal(context, checked.error()));
         serve_safely(context, std::move(*held), back);
       });
 }

@@ -4,11 +4,13 @@
 // (rights.h) and is within its rates (rates.h). Runs on the connection's lane; never blocks or
 // throws. An exception from a library becomes kInternal. Services may reply from any lane.
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "net/wire/budget.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
@@ -28,6 +30,10 @@ struct ServiceContext {
   // lane.
   std::function<std::optional<std::string>(NodeId)> address_of;
   AccessPolicy access{};
+  // The pools that callers share.
+  net::Budgets budgets = net::unlimited_budgets();
+  // Returns the CPU time of the calling thread in microseconds. Simulations have none.
+  std::function<std::int64_t()> thread_cpu_us = [] { return std::int64_t{0}; };
   std::shared_ptr<RateLimits> rates = std::make_shared<RateLimits>();
   std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
 };

@@ -10,12 +10,14 @@
 
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/searches.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
+#include "server/service/rates.h"
 
 namespace lignum::server {
 
@@ -49,13 +51,15 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
         failure(Error(Errc::kNotLeader, fmt::format("node {} knows no node at {}", node, target))));
   }
   call.request.clear_forward_to();
+  if (net::is_search(call.request)) call.request.set_account(search_account(context, call));
   call.request.set_acts_for(forwarded_user(context, call.caller));
   const Errc if_unanswered =
       net::changes_something(call.request) ? Errc::kUnknownOutcome : Errc::kUnavailable;
   net::Call inner{.request = std::move(call.request),
                   .payload = std::move(call.payload),
                   .address = std::move(target),
-                  .retry = net::Retry::kNever};
+                  .retry = net::Retry::kNever,
+                  .cancelled = std::move(call.cancelled)};
   inner.done = [node, if_unanswered,
                 back = std::make_shared<Respond>(std::move(respond))](net::CallResult result) {
     if (result.error && !result.response.has_failure()) {

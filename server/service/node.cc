@@ -10,14 +10,18 @@
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
+#include "net/wire/budget.h"
+#include "net/wire/login_slots.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
+#include "server/access/access_table.h"
 #include "server/group/data_group.h"
 #include "server/group/group_seat.h"
 #include "server/group/meta_group.h"
 #include "server/replica/replica.h"
 #include "server/router.h"
 #include "server/service/call.h"
+#include "server/service/dispatch.h"
 
 namespace lignum::server {
 
@@ -59,6 +63,52 @@ struct Stat {
     respond(std::move(answer));
   }
 };
+
+const char* use_of(const net::Account& account) {
+  using Direction = net::Account::Direction;
+  if (account.direction == Direction::kConnection) return "connections";
+  return account.direction == Direction::kWrite ? "write" : "read";
+}
+
+void encode_pools(const ServiceContext& context, const Call& call, wire::StatReply& reply) {
+  constexpr std::size_t kAccountsMax = 5;
+  const net::Budgets& budgets = context.budgets;
+  const auto users = context.router.users();
+  // Without users, the accounts are addresses, and every client is an administrator.
+  const Right needed = users->empty() ? Right::kAdmin : Right::kChangeUsers;
+  const bool sees_all = check_access(*users, context.access, call.caller, needed, {}).has_value();
+  const auto add = [&](const char* name, const net::Budget& budget) {
+    const net::Budget::Usage usage = budget.usage(kAccountsMax);
+    wire::PoolStatus& pool = *reply.add_pools();
+    pool.set_name(name);
+    pool.set_in_bytes(budget.options().bytes);
+    pool.set_size(budget.options().units);
+    pool.set_used(usage.held);
+    pool.set_waiting(usage.waiting);
+    pool.set_waits(usage.waits);
+    pool.set_refusals(usage.refusals);
+    for (const auto& [account, held] : usage.largest) {
+      wire::PoolAccount& entry = *pool.add_largest();
+      entry.set_use(&budget == &budgets.connections ? "connections" : use_of(account));
+      entry.set_used(held);
+      if (!sees_all && account.name != call.account.name) continue;
+      entry.set_name(account.name);
+      entry.set_is_user(users->contains(account.name));
+    }
+  };
+  add("memory", budgets.memory);
+  add("internal_memory", budgets.internal_memory);
+  add("workers", budgets.workers);
+  add("follows", budgets.follows);
+  add("searches", budgets.searches);
+  add("connections", budgets.connections);
+  const net::LoginSlots::Usage usage = budgets.logins.usage();
+  wire::PoolStatus& logins = *reply.add_pools();
+  logins.set_name("logins");
+  logins.set_size(budgets.logins.options().slots);
+  logins.set_used(usage.slots);
+  logins.set_refusals(usage.evictions);
+}
 
 void encode_node(const NodeFacts& facts, wire::StatReply& reply) {
   reply.set_cluster_id(facts.cluster_id);
@@ -118,11 +168,13 @@ void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
   group.set_trouble(cut_text(status.trouble, left));
 }
 
-void serve_stat(const Router& router, const NodeFacts& facts, Respond respond) {
+void serve_stat(const ServiceContext& context, const Call& call, Respond respond) {
+  const Router& router = context.router;
   auto stat = std::make_shared<Stat>();
   stat->respond = std::move(respond);
   wire::StatReply& reply = *stat->answer.response.mutable_stat();
-  encode_node(facts, reply);
+  encode_node(context.facts, reply);
+  encode_pools(context, call, reply);
   reply.set_appended_records(router.appended().records.load());
   reply.set_appended_bytes(router.appended().bytes.load());
   const auto seats = router.seats();

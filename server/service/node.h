@@ -18,6 +18,8 @@
 
 namespace lignum::server {
 
+struct ServiceContext;
+
 // Facts about the process. Filled in by App; the functions are called on lanes.
 struct NodeFacts {
   std::string cluster_id;  // 16 bytes
@@ -44,6 +46,10 @@ struct NodeFacts {
   std::function<std::string()> make_user_key = nullptr;
   // The public key of the cluster, for login lines. Empty while the node has no token.
   std::function<std::string()> cluster_key = [] { return std::string(); };
+  // As ClusterKeys::sign_backup(). Returns an empty string while the node has no token.
+  std::function<std::string(std::string_view digest)> sign_backup = [](std::string_view) {
+    return std::string();
+  };
   // Empty if the node makes no backups.
   std::function<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
   // Empty while the node has no certificate.
@@ -55,8 +61,8 @@ struct NodeFacts {
 void encode_group(const ReplicaStatus& status, std::size_t damage_bytes_max,
                   wire::GroupStatus& group);
 
-// Collects the status of every group, including halted ones.
-void serve_stat(const Router& router, const NodeFacts& facts, Respond respond);
+// Collects the status of every group, including halted ones, and of the pools.
+void serve_stat(const ServiceContext& context, const Call& call, Respond respond);
 void serve_set_log_level(const NodeFacts& facts, const Call& call, Respond respond);
 
 }  // namespace lignum::server

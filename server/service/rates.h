@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 
 #include "raft/base/payload.h"
 #include "server/access/caller.h"
@@ -14,13 +15,19 @@
 
 namespace lignum::server {
 
-// Counts `bytes` for the user of `caller`. Returns 0, or the µs after which the user may continue;
-// then nothing was counted, and the request must be refused.
-[[nodiscard]] std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller,
-                                       RateLimits::Flow flow, std::uint64_t bytes);
+// A write above the rate is delayed for at most this long, and refused if it would wait longer.
+// Agents such as Promtail give up on a request after 10 s.
+inline constexpr std::int64_t kWriteDelayMaxUs = 5'000'000;
 
-// Returns the refusal of an append or read whose user is above the rate.
-[[nodiscard]] std::optional<Answer> refuse_by_rate(const ServiceContext& context, const Call& call);
+// Returns the µs after which the user of `caller` may continue. Counts `bytes` only if that is at
+// most `patience_us`; otherwise the request must not be served.
+[[nodiscard]] std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller,
+                                       RateLimits::Flow flow, std::uint64_t bytes,
+                                       std::int64_t patience_us = 0);
+
+// Applies the user's rate to an append or read. Sets Call::not_before_us of an append that must
+// wait. Returns the refusal of a read above the rate, or of an append that would wait too long.
+[[nodiscard]] std::optional<Answer> refuse_by_rate(const ServiceContext& context, Call& call);
 
 // Counts `bytes` of a request that was admitted before their number was known.
 void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimits::Flow flow,
@@ -29,5 +36,19 @@ void charge_bytes(const ServiceContext& context, const Caller& caller, RateLimit
 // Counts the records in the reply to a read.
 void charge_read(const ServiceContext& context, const Caller& caller,
                  std::span<const Payload> records);
+
+// Returns the name of the account that pays for a search: Request.account if a node has sent it,
+// else the caller's own.
+[[nodiscard]] std::string search_account(const ServiceContext& context, const Call& call);
+
+// Counts `cpu_us` of CPU time against the --search-cpu of the user `account`, if there is one.
+// Returns 0, or the µs after which that user may search again.
+std::int64_t charge_search_cpu(const ServiceContext& context, const std::string& account,
+                               std::int64_t cpu_us);
+
+// Returns the refusal of a search whose user is above its --search-cpu, or of a request for a
+// producer id whose user has taken too many.
+[[nodiscard]] std::optional<Answer> refuse_by_quota(const ServiceContext& context,
+                                                    const Call& call);
 
 }  // namespace lignum::server

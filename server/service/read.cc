@@ -1,6 +1,7 @@
 #include "server/service/read.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <memory>
@@ -12,8 +13,9 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/counts.pb.h"
-#include "net/query/query.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/budget.h"
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -26,6 +28,7 @@
 #include "server/search/judges.h"
 #include "server/service/call.h"
 #include "server/service/node.h"
+#include "server/service/search.h"
 #include "server/service/services.h"
 #include "storage/log/log.h"
 
@@ -33,9 +36,9 @@ namespace lignum::server {
 
 namespace {
 
-// Returns null if the read does not ask for counts.
-std::shared_ptr<RecordCounter> counter_for(const wire::ReadRequest& request, query::Query query) {
-  if (!request.has_count() && !request.has_count_more()) return nullptr;
+// Returns nothing if the read does not ask for counts.
+std::optional<RecordCounter::Wish> count_in(const wire::ReadRequest& request) {
+  if (!request.has_count() && !request.has_count_more()) return std::nullopt;
   const wire::CountWish& asked = request.has_count_more() ? request.count_more() : request.count();
   RecordCounter::Wish wish{.by = {.interval = asked.interval_us(),
                                   .level = asked.level(),
@@ -48,7 +51,7 @@ std::shared_ptr<RecordCounter> counter_for(const wire::ReadRequest& request, que
   if (asked.has_below_offset()) wish.below = Offset(asked.below_offset());
   if (asked.has_since_us()) wish.since = asked.since_us();
   if (asked.has_until_us()) wish.until = asked.until_us();
-  return std::make_shared<RecordCounter>(std::move(query), std::move(wish));
+  return wish;
 }
 
 void encode(const Numbers& numbers, wire::Counts::Numbers& out) {
@@ -99,8 +102,8 @@ Answer encode(ReadOutcome outcome) {
   return answer;
 }
 
-void add_counts(const RecordCounter& counter, Answer& answer) {
-  Payload message = encode(counter.counts());
+void add_counts(const Counts& counts, Answer& answer) {
+  Payload message = encode(counts);
   if (message.empty()) return;
   answer.response.mutable_read()->set_counts_bytes(static_cast<std::uint32_t>(message.size()));
   answer.payload.push_back(std::move(message));
@@ -109,12 +112,11 @@ void add_counts(const RecordCounter& counter, Answer& answer) {
 // A read for a group. It does not wait until the caller sets its deadlines.
 struct PreparedRead {
   ReadRequest request;
-  // Null unless the request counts.
-  std::shared_ptr<RecordCounter> counter;
+  // Null unless the request is a search.
+  std::shared_ptr<PooledSearchStep> step;
 };
 
-PreparedRead prepare_read(const wire::ReadRequest& wanted,
-                          const std::optional<query::Query>& query) {
+PreparedRead prepare_read(const wire::ReadRequest& wanted, const std::shared_ptr<Search>& search) {
   PreparedRead read{
       .request = {
           .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
@@ -122,18 +124,17 @@ PreparedRead prepare_read(const wire::ReadRequest& wanted,
           .bytes_max = wanted.bytes_max(),
           .level_mask = wanted.level_mask() == 0 ? kLevelMaskAll : wanted.level_mask()}};
   if (wanted.has_after_us()) read.request.after = wanted.after_us();
-  if (!query) return read;
-  read.request.judge = read.counter = counter_for(wanted, *query);
-  if (read.counter == nullptr) read.request.judge = std::make_shared<RecordFilter>(*query);
+  if (!search) return read;
+  read.request.search = read.step = std::make_shared<PooledSearchStep>(search, count_in(wanted));
   return read;
 }
 
 void run_read(DataGroup& group, const PreparedRead& read, Respond respond) {
-  group.read(read.request, [counter = read.counter, respond = std::move(respond)](
+  group.read(read.request, [step = read.step, respond = std::move(respond)](
                                std::expected<ReadOutcome, Refusal> outcome) mutable {
     if (!outcome) return respond(failure(outcome.error()));
     Answer answer = encode(std::move(*outcome));
-    if (counter) add_counts(*counter, answer);
+    if (step && step->counts() != nullptr) add_counts(*step->counts(), answer);
     respond(std::move(answer));
   });
 }
@@ -156,24 +157,22 @@ void encode_offsets(const OffsetsOutcome& outcome, TimeUs now, wire::OffsetsRepl
   reply.set_now_us(now);
   reply.set_sealed(outcome.bounds.successor.has_value());
   reply.set_bytes(outcome.bytes);
-}
-
-std::optional<query::Query> query_of(const wire::ReadRequest& wanted) {
-  if (wanted.query().empty() && !wanted.has_count() && !wanted.has_count_more()) {
-    return std::nullopt;
-  }
-  auto query = query::Query::parse(wanted.query());
-  return query ? std::optional(*std::move(query)) : std::nullopt;
+  reply.set_event_lead_us(outcome.bounds.event_lead);
 }
 
 void read_now(DataGroup& group, const wire::ReadRequest& wanted,
-              const std::optional<query::Query>& query, Respond respond) {
-  run_read(group, prepare_read(wanted, query), std::move(respond));
+              const std::shared_ptr<Search>& search, const std::shared_ptr<net::Grant>& memory,
+              Respond respond) {
+  PreparedRead read = prepare_read(wanted, search);
+  read.request.memory = memory;
+  run_read(group, read, std::move(respond));
 }
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                std::int64_t deadline_monotonic_us, Respond respond) {
-  PreparedRead read = prepare_read(wanted, query_of(wanted));
+                const std::shared_ptr<Search>& search, std::int64_t deadline_monotonic_us,
+                const std::shared_ptr<net::Grant>& memory, Respond respond) {
+  PreparedRead read = prepare_read(wanted, search);
+  read.request.memory = memory;
   const std::int64_t waits_until =
       router.now().monotonic_us + std::int64_t{wanted.wait_ms()} * 1000;
   read.request.deadline_monotonic_us = std::min(waits_until, deadline_monotonic_us);
@@ -276,10 +275,27 @@ void read(Group& group, const wire::ReadGroupRequest& wanted, std::int64_t deadl
       });
 }
 
+Answer sign_backup_digest(const NodeFacts& facts, const std::string& digest) {
+  constexpr std::size_t kSha256Bytes = 32;
+  if (digest.size() != kSha256Bytes) {
+    return failure(Error(Errc::kInvalidArgument, "the digest of a backup must have 32 bytes"));
+  }
+  std::string signature = facts.sign_backup(digest);
+  if (signature.empty()) {
+    return failure(Error(Errc::kUnavailable, "this node has no token yet to sign a backup with"));
+  }
+  Answer answer;
+  answer.response.mutable_read_group()->set_signature(std::move(signature));
+  return answer;
+}
+
 }  // namespace
 
 void serve_read_group(const Router& router, const NodeFacts& facts, const Call& call,
                       Respond respond) {
+  if (call.request.read_group().has_sign()) {
+    return respond(sign_backup_digest(facts, call.request.read_group().sign()));
+  }
   auto back = std::make_shared<Respond>(std::move(respond));
   const auto use = [wanted = call.request.read_group(), deadline = call.deadline_monotonic_us,
                     cluster_key = facts.cluster_key(),

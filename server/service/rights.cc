@@ -12,6 +12,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/tls/login.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
@@ -36,18 +37,105 @@ Result<Need> need_of_stream(Right right, std::uint64_t id, const net::RoutingTab
   return Need{.right = right, .name = stream->name, .id = stream->id};
 }
 
-// A node that has just started may know no users because its checkpoint is older than the first
-// one. Then it must not serve streams to everybody on its machine.
-Result<void> check_started(const Router& router, const AccessPolicy& policy, const Caller& caller,
-                           Right right) {
-  const bool trusted = policy.insecure || (caller.has_token && !caller.acts_for_others);
-  if (trusted || right <= Right::kLogin || router.knows_users() || !router.users()->empty()) {
-    return {};
+Result<void> check_token(const Router& router, const Caller& caller) {
+  if (!caller.has_token || !router.rejects_token()) return {};
+  // The users behind a node's own client are not at fault, and may try another node.
+  return fail(caller.acts_for_others ? Errc::kUnavailable : Errc::kUnauthenticated,
+              "the cluster's token was rotated, and this node still has the old one; copy the file "
+              "'token' from another node to its data directory, and restart it");
+}
+
+// Checks that this node knows enough about the token and the users to decide about the caller.
+Result<void> check_current(const Router& router, const AccessPolicy& policy,
+                           const AccessTable& users, const Caller& caller, const Need& need) {
+  if (need.right == Right::kNothing) return {};
+  const bool is_node = caller.acts_for_others && caller.acts_for == Caller::kNode;
+  // The probes ask like this, without a connection.
+  if (is_node && caller.address.empty() && need.status_only) return {};
+  TRY(check_token(router, caller));
+  if (policy.insecure || (caller.has_token && !caller.acts_for_others)) return {};
+  if (users.empty()) {
+    // The checkpoint of a node that has just started may be older than the first user. Then it must
+    // not serve streams to everybody on its machine.
+    if (need.right == Right::kLogin || router.knows_users()) return {};
+    return fail(Errc::kUnavailable, "this node does not know yet who may use it; retry");
   }
-  return fail(Errc::kUnavailable, "this node does not know yet who may use it; retry");
+  const bool anonymous = caller.login == nullptr && !caller.acts_for_others;
+  if (anonymous || is_node || need.status_only || trusts_users(router, policy)) return {};
+  return fail(Errc::kUnavailable,
+              fmt::format("this node serves no users, because it has not reached a quorum of group "
+                          "0 {} and may have missed a revocation (access.max_staleness); retry, or "
+                          "use another node",
+                          router.knows_users() ? "for too long" : "since its start"));
+}
+
+// Ids can be guessed, so a refusal does not name a stream on which the user has no right at all.
+Result<void> check_right(const AccessTable& users, const AccessPolicy& policy, const Caller& caller,
+                         const Need& need) {
+  auto checked = check_access(users, policy, caller, need.right, need.name);
+  if (checked || !need.id || checked.error().code() != Errc::kPermissionDenied) return checked;
+  const User* const user = acting_user(users, caller);
+  if (user == nullptr || user->may(Right::kAnyRight, need.name)) return checked;
+  const std::string_view missing =
+      right_name(need.right == Right::kAnyRight ? Right::kRead : need.right);
+  return fail(Errc::kPermissionDenied,
+              fmt::format("user '{}' may not {} this stream; an administrator can allow it with: "
+                          "logctl users set {} --{} STREAM",
+                          user->name, missing, user->name, missing));
 }
 
 }  // namespace
+
+bool trusts_users(const Router& router, const AccessPolicy& policy) {
+  // Without other nodes, the users cannot change elsewhere.
+  if (!policy.staleness_max_us || (router.alone() && router.knows_users())) return true;
+  return router.knows_users_within(*policy.staleness_max_us);
+}
+
+void refresh_users(const Router& router) {
+  constexpr std::int64_t kRefreshWithinUs = 10'000'000;
+  router.on_meta([&router](MetaGroup& meta) {
+    const std::int64_t asked = router.now().monotonic_us;
+    meta.when_current(asked + kRefreshWithinUs, [&router, asked](const Result<void>& current) {
+      if (current) router.note_users_known(asked);
+    });
+  });
+}
+
+bool is_revoked(const Router& router, const net::Login& login) {
+  return router.knows_users() && find_user(*router.users(), login) == nullptr;
+}
+
+bool requires_login(const Router& router, const AccessPolicy& policy) {
+  return !policy.insecure && (policy.reachable || !router.users()->empty());
+}
+
+std::string account_name(const Router& router, const Caller& caller) {
+  if (caller.acts_for_others) return caller.acts_for;
+  if (caller.has_token) return Caller::kNode;
+  if (caller.login != nullptr) {
+    const auto users = router.users();
+    if (const User* const user = find_user(*users, *caller.login)) return user->name;
+  }
+  return caller.address.substr(0, caller.address.rfind(':'));
+}
+
+net::Identity identify(const Router& router, const AccessPolicy& policy, const Caller& caller) {
+  using Kind = net::Identity::Kind;
+  if (caller.has_token) {
+    return {.kind = caller.acts_for_others ? Kind::kInternal : Kind::kToken, .name = Caller::kNode};
+  }
+  const auto users = router.users();
+  if (const User* const user = caller.login ? find_user(*users, *caller.login) : nullptr) {
+    return {.kind = Kind::kUser, .name = user->name};
+  }
+  if (requires_login(router, policy)) return {.kind = Kind::kUnauthenticated};
+  // Without users the nodes' own clients prove nothing, and every client may do everything.
+  if (users->empty() && caller.name == Caller::node().name) {
+    return {.kind = Kind::kInternal, .name = Caller::kNode};
+  }
+  return {.kind = Kind::kAnonymous, .name = account_name(router, caller)};
+}
 
 void note_key_use(const Router& router, const AccessTable& users, const net::Login& login) {
   const User* const user = find_user(users, login);
@@ -67,11 +155,13 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
   switch (request.body_case()) {
     case Body::kHello:
     case Body::kPing:
+    case Body::kCancel:
     case Body::BODY_NOT_SET:
       return Need{};
     case Body::kRouting:
     case Body::kCluster:
     case Body::kStat:
+      return Need{.right = Right::kLogin, .status_only = true};
     case Body::kInitProducer:
     // These leave out what the user has no right to.
     case Body::kBulk:
@@ -133,8 +223,9 @@ Result<Need> need_of(const wire::Request& request, const net::RoutingTable& tabl
 
 Result<void> check_need(const Router& router, const AccessPolicy& policy, const Caller& caller,
                         const Need& need) {
-  TRY(check_started(router, policy, caller, need.right));
-  return check_access(*router.users(), policy, caller, need.right, need.name);
+  const auto users = router.users();
+  TRY(check_current(router, policy, *users, caller, need));
+  return check_right(*users, policy, caller, need);
 }
 
 Result<void> check_request(const Router& router, const AccessPolicy& policy, const Caller& caller,
@@ -146,7 +237,8 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
   // Without users, the inner clients of nodes may have no token.
   if (request.has_section() && !users->empty()) need = Need{.right = Right::kToken};
   const bool of_streams = !need || request.has_bulk() || request.has_watch();
-  TRY(check_started(router, policy, caller, of_streams ? Right::kAnyRight : need->right));
+  const Need any_stream{.right = Right::kAnyRight};
+  TRY(check_current(router, policy, *users, caller, of_streams ? any_stream : *need));
   const auto& names = request.resolve().names();
   for (int i = 0; i < std::min(names.size(), kResolveNamesMax); ++i) {
     TRY(check_access(*users, policy, caller, Right::kAnyRight, names[i]));
@@ -159,18 +251,9 @@ Result<void> check_request(const Router& router, const AccessPolicy& policy, con
     if (check_access(*users, policy, caller, Right::kAdmin, {})) return {};
     return std::unexpected(need.error());
   }
-  auto checked = check_access(*users, policy, caller, need->right, need->name);
-  if (checked && caller.login != nullptr) note_key_use(router, *users, *caller.login);
-  if (checked || !need->id || checked.error().code() != Errc::kPermissionDenied) return checked;
-  const User* const user = acting_user(*users, caller);
-  if (user == nullptr || user->may(Right::kAnyRight, need->name)) return checked;
-  // Ids can be guessed, so the names of foreign streams are not told.
-  const std::string_view missing =
-      right_name(need->right == Right::kAnyRight ? Right::kRead : need->right);
-  return fail(Errc::kPermissionDenied,
-              fmt::format("user '{}' may not {} this stream; an administrator can allow it with: "
-                          "logctl users set {} --{} STREAM",
-                          user->name, missing, user->name, missing));
+  TRY(check_right(*users, policy, caller, *need));
+  if (caller.login != nullptr) note_key_use(router, *users, *caller.login);
+  return {};
 }
 
 void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
@@ -179,24 +262,26 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
   // always are.
   const bool stranger = refusal.code() == Errc::kUnauthenticated && caller.login == nullptr &&
                         caller.acts_for.empty() && !router.users()->empty();
-  if (stranger) return decided(std::unexpected(std::move(refusal)));
+  if (stranger || !check_token(router, caller)) return decided(std::unexpected(std::move(refusal)));
   if (router.seat(kMetaGroup)->group() == nullptr) {
     return decided(fail(Errc::kUnavailable, "this node does not know yet who may use it; retry"));
   }
   // The client may have waited for records until its deadline.
-  const std::int64_t until =
-      std::max(deadline_monotonic_us, router.now().monotonic_us + kConfirmUs);
-  router.on_meta([&router, until, check = std::move(check),
-                  decided = std::move(decided)](MetaGroup& meta) mutable {
-    meta.when_current(until, [&router, check = std::move(check),
-                              decided = std::move(decided)](const Result<void>& current) mutable {
-      if (current) router.note_users_known();
-      if (current) return decided(check());
-      decided(fail(Errc::kUnavailable,
-                   fmt::format("group 0 cannot say now who may do this, so only holders of the "
-                               "token are served: {}",
-                               current.error().message())));
-    });
+  const std::int64_t asked = router.now().monotonic_us;
+  const std::int64_t until = std::max(deadline_monotonic_us, asked + kConfirmUs);
+  const bool stale = refusal.code() == Errc::kUnavailable && !router.users()->empty();
+  auto confirmed = [&router, asked, stale, refusal = std::move(refusal), check = std::move(check),
+                    decided = std::move(decided)](const Result<void>& current) mutable {
+    if (current) router.note_users_known(asked);
+    if (current) return decided(check());
+    if (stale) return decided(std::unexpected(std::move(refusal)));
+    decided(fail(Errc::kUnavailable,
+                 fmt::format("group 0 cannot say now who may do this, so only holders of the "
+                             "token are served: {}",
+                             current.error().message())));
+  };
+  router.on_meta([until, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
+    meta.when_current(until, std::move(confirmed));
   });
 }
 
@@ -213,7 +298,9 @@ void authorize(const Router& router, const AccessPolicy& policy, const Caller& c
 
 void authorize_hello(const Router& router, const AccessPolicy& policy, const Caller& caller,
                      Decided decided) {
-  if (caller.has_token) return decided({});
+  // Each request of a node's own client is checked, and gets an error that its user can retry.
+  if (caller.has_token && caller.acts_for_others) return decided({});
+  if (caller.has_token) return decided(check_token(router, caller));
   if (caller.acts_for_others) {
     return decided(fail(Errc::kPermissionDenied,
                         "only a client that shows the cluster's token may act for others"));
@@ -225,7 +312,7 @@ void authorize_hello(const Router& router, const AccessPolicy& policy, const Cal
   }
   // Requests without a login are refused one by one: some need none.
   if (caller.login == nullptr) return decided({});
-  authorize(router, policy, caller, {.right = Right::kLogin},
+  authorize(router, policy, caller, {.right = Right::kLogin, .status_only = true},
             router.now().monotonic_us + kConfirmUs,
             [decided = std::move(decided)](Result<void> checked) mutable {
               // Each request is checked, too. Until then group 0 may have a leader.

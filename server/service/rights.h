@@ -10,6 +10,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -24,6 +25,9 @@ struct Need {
   std::string name{};
   // The request names the stream by this id.
   std::optional<StreamId> id{};
+  // The reply has only the state of nodes and groups. Operators need that most when group 0 is
+  // down, so a stale user table may decide.
+  bool status_only = false;
 };
 
 // Names that one `resolve` looks up: in memory each takes many times the bytes that it took on the
@@ -34,17 +38,38 @@ inline constexpr int kResolveNamesMax = 256;
 [[nodiscard]] Result<Need> need_of(const wire::Request& request, const net::RoutingTable& table);
 
 // Decides with the rules that this node knows now, by check_access(). Takes no longer than a few
-// look-ups in maps. May be called from any thread. kUnavailable: the node has just started and
-// knows no users, but does not know yet whether there are any.
+// look-ups in maps. May be called from any thread. kUnavailable: group 0 has not confirmed the
+// users since the start, or within AccessPolicy::staleness_max_us. If `need` has an id, a refusal
+// names the stream only to a user with another right on it.
 [[nodiscard]] Result<void> check_need(const Router& router, const AccessPolicy& policy,
                                       const Caller& caller, const Need& need);
 // The same for a request. Also returns the errors of need_of().
 [[nodiscard]] Result<void> check_request(const Router& router, const AccessPolicy& policy,
                                          const Caller& caller, const wire::Request& request);
 
+// Returns the name of the net::Account that is charged for a caller's requests: the user, or the
+// user that a node acts for. For a caller without a verified key it is the IP address.
+[[nodiscard]] std::string account_name(const Router& router, const Caller& caller);
+
+// True if a client without a login may do nothing.
+[[nodiscard]] bool requires_login(const Router& router, const AccessPolicy& policy);
+// Says who is on a connection, by the users that this node knows now.
+[[nodiscard]] net::Identity identify(const Router& router, const AccessPolicy& policy,
+                                     const Caller& caller);
+
 // Has the hour of the last use of a key recorded, if that is due. check_request() does it for its
 // caller. May be called from any thread.
 void note_key_use(const Router& router, const AccessTable& users, const net::Login& login);
+
+// Asks group 0 to confirm that this node's users are current, and returns at once. Called about
+// once a second, so that requests need not wait for a confirmation. May be called from any thread.
+void refresh_users(const Router& router);
+
+// True if the key of `login` does not exist (any more). May be called from any thread.
+[[nodiscard]] bool is_revoked(const Router& router, const net::Login& login);
+
+// False if the users were confirmed too long ago (AccessPolicy::staleness_max_us).
+[[nodiscard]] bool trusts_users(const Router& router, const AccessPolicy& policy);
 
 using Check = std::move_only_function<Result<void>()>;
 using Decided = std::move_only_function<void(Result<void>)>;

@@ -15,12 +15,14 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/group/group.h"
 #include "server/group/group_seat.h"
 #include "server/router.h"
 #include "server/service/call.h"
+#include "server/service/search.h"
 #include "server/service/services.h"
 
 namespace lignum::server {
@@ -51,9 +53,10 @@ void set_shard(wire::Request& request, ShardKey key) {
 }
 
 void serve_here(const Router& router, GroupId group, const wire::Request& request,
-                std::int64_t deadline, Respond respond) {
+                const std::shared_ptr<Search>& search, std::int64_t deadline,
+                const std::shared_ptr<net::Grant>& memory, Respond respond) {
   if (request.has_read()) {
-    return serve_read(router, group, request.read(), deadline, std::move(respond));
+    return serve_read(router, group, request.read(), search, deadline, memory, std::move(respond));
   }
   if (request.has_trim()) {
     return serve_trim(router, group, request.trim(), deadline, std::move(respond));
@@ -97,7 +100,9 @@ class Walk : public std::enable_shared_from_this<Walk> {
         shard_(key_of(call.request)),
         sections_(std::move(sections)),
         request_(std::move(call.request)),
+        search_(std::move(call.search)),
         deadline_(call.deadline_monotonic_us),
+        memory_(std::move(call.memory)),
         respond_(std::move(respond)) {}
 
   void begin() {
@@ -123,11 +128,13 @@ class Walk : public std::enable_shared_from_this<Walk> {
     set_shard(request, net::stored_key(shard_, section.number));
     request.set_group(section.group.value());
     const std::int64_t by = std::min(deadline_, router_.now().monotonic_us + kLocalUs);
-    serve_here(router_, section.group, request, by,
+    serve_here(router_, section.group, request, search_, by, memory_,
                [self = shared_from_this(), request, is_enough = std::move(is_enough),
                 then = std::move(then)](Answer local) mutable {
-                 const bool good = local.response.has_failure() ? code_of(local) == Errc::kTrimmed
-                                                                : is_enough(local.response);
+                 const bool good =
+                     local.response.has_failure()
+                         ? code_of(local) == Errc::kTrimmed || code_of(local) == Errc::kOverloaded
+                         : is_enough(local.response);
                  if (good) return then(std::move(local));
                  self->relay(std::move(request), std::move(then));
                });
@@ -139,6 +146,10 @@ class Walk : public std::enable_shared_from_this<Walk> {
     if (request.has_offsets()) request.mutable_offsets()->set_linearizable(true);
     net::Call call;
     call.request = std::move(request);
+    if (search_ && call.request.has_read()) {
+      call.request.set_account(search_->account().name);
+      call.cancelled = search_->cancelled();
+    }
     call.done = [self = shared_from_this(), group, then = std::move(then)](net::CallResult result) {
       then(answer_of(std::move(result), group));
     };
@@ -282,7 +293,9 @@ class Walk : public std::enable_shared_from_this<Walk> {
   const ShardKey shard_;
   const std::vector<net::Section> sections_;
   wire::Request request_;
+  const std::shared_ptr<Search> search_;
   const std::int64_t deadline_;
+  const std::shared_ptr<net::Grant> memory_;
   Respond respond_;
   // Of an offsets request: the answer so far, and what an older section has contributed.
   Answer answer_;
@@ -346,7 +359,8 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
   wire::Request& request = call.request;
   const std::int64_t deadline = call.deadline_monotonic_us;
   if (request.has_group()) {
-    return serve_here(router, GroupId(request.group()), request, deadline, std::move(respond));
+    return serve_here(router, GroupId(request.group()), request, call.search, deadline, call.memory,
+                      std::move(respond));
   }
   const ShardKey shard = key_of(request);
   const auto table = router.table();
@@ -355,7 +369,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
   const net::Section newest = router.newest_section(**stream, shard.shard);
   if (request.has_read() && request.read().from_offset() >= newest.first.value()) {
     set_shard(request, net::stored_key(shard, newest.number));
-    return serve_here(router, newest.group, request, deadline,
+    return serve_here(router, newest.group, request, call.search, deadline, call.memory,
                       [&router, shard, newest, confirmed = request.read().linearizable(),
                        respond = std::move(respond)](Answer answer) mutable {
                         // The end of a section that was sealed meanwhile is not the end of the
@@ -373,7 +387,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
                                   std::move(respond))
         ->begin();
   }
-  serve_here(router, newest.group, request, deadline,
+  serve_here(router, newest.group, request, call.search, deadline, call.memory,
              [&router, shard, call, respond = std::move(respond)](Answer answer) mutable {
                const bool sealed = answer.response.offsets().sealed();
                if (!sealed && !answer.response.has_failure()) return respond(std::move(answer));

@@ -4,10 +4,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/router.h"
@@ -22,13 +24,14 @@ namespace lignum::server {
 // The batch is checked here, on the connection's lane, so that groups on one lane do not wait for
 // the checks of others. All later work is constant for each batch (rule A6).
 
-void serve_append(const Router& router, Call call, Respond respond);
+void serve_append(const ServiceContext& context, Call call, Respond respond);
 
 // The read services: read batches of a section from an offset on, and get its first and next
 // offset. These and serve_trim() ask this node's replica of `group`; sections.h finds the sections.
 
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
-                std::int64_t deadline_monotonic_us, Respond respond);
+                const std::shared_ptr<Search>& search, std::int64_t deadline_monotonic_us,
+                const std::shared_ptr<net::Grant>& memory, Respond respond);
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
                    std::int64_t deadline_monotonic_us, Respond respond);
 
@@ -67,14 +70,9 @@ void serve_init_producer(const Router& router, const Call& call, Respond respond
 // Lists the members from this node's copy of the catalogue: at once, or when that is newer than the
 // client's.
 void serve_cluster(const Router& router, const Call& call, Respond respond);
-// True if the request itself proves that its sender has the cluster's token: that of a new node of
-// an older version, which does not encrypt. Only with --insecure.
-[[nodiscard]] bool shows_token(const Router& router, const AccessPolicy& access,
-                               const wire::Request& request);
 // Only the leader of group 0 can do this. Other nodes reply with kNotLeader and name the leader.
-// While there are no users, a node that serves only its own machine also tells the token.
-void serve_join(const Router& router, const AccessPolicy& access, const Call& call,
-                Respond respond);
+// A caller without the token is told the path of this node's token file, never the token.
+void serve_join(const ServiceContext& context, const Call& call, Respond respond);
 void serve_drain_node(const Router& router, const Call& call, Respond respond);
 void serve_add_groups(const Router& router, const Call& call, Respond respond);
 void serve_remove_node(const Router& router, const Call& call, Respond respond);

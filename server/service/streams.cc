@@ -81,7 +81,8 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
   const wire::CreateStreamRequest& wanted = call.request.create_stream();
   CreateStreamRequest request{.name = wanted.name(),
                               .deadline_monotonic_us = call.deadline_monotonic_us,
-                              .config = decode_config(wanted.config())};
+                              .config = decode_config(wanted.config()),
+                              .creator = acting_user_name(*router.users(), call.caller)};
   if (wanted.has_shards()) request.shards = wanted.shards();
   if (wanted.has_retention_ms()) request.retention_ms = wanted.retention_ms();
   if (wanted.has_retention_bytes()) request.retention_bytes = wanted.retention_bytes();
@@ -102,15 +103,27 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
 
 void serve_list_streams(const Router& router, const AccessPolicy& access, const Call& call,
                         Respond respond) {
-  Answer answer;
-  wire::ListStreamsReply& reply = *answer.response.mutable_list_streams();
-  StreamsPage page(*reply.mutable_streams());
-  reply.set_more(page.add_after(*router.table(), call.request.list_streams().after(),
-                                visible_streams(router, access, call.caller)));
-  const StreamFilter readable = visible_streams(router, access, call.caller, Right::kRead);
-  for (wire::StreamInfo& stream : *reply.mutable_streams())
-    stream.set_unreadable(!readable(stream.name()));
-  respond(std::move(answer));
+  // Patterns are expanded from this list, so a node that lags must catch up first. If it cannot, it
+  // lists what it knows: the list is also needed during an outage.
+  constexpr std::int64_t kCatchUpUs = 2'000'000;
+  const std::int64_t now = router.now().monotonic_us;
+  const std::int64_t by = now + std::min(kCatchUpUs, (call.deadline_monotonic_us - now) / 2);
+  auto list = [&router, &access, after = call.request.list_streams().after(), caller = call.caller,
+               respond = std::move(respond)](const Result<void>& /*current*/) mutable {
+    Answer answer;
+    wire::ListStreamsReply& reply = *answer.response.mutable_list_streams();
+    StreamsPage page(*reply.mutable_streams());
+    reply.set_more(page.add_after(*router.table(), after, visible_streams(router, access, caller)));
+    const StreamFilter readable = visible_streams(router, access, caller, Right::kRead);
+    for (wire::StreamInfo& stream : *reply.mutable_streams())
+      stream.set_unreadable(!readable(stream.name()));
+    respond(std::move(answer));
+  };
+  // The first page has waited already.
+  if (!call.request.list_streams().after().empty()) return list({});
+  router.on_meta([by, list = std::move(list)](MetaGroup& meta) mutable {
+    meta.when_current(by, std::move(list));
+  });
 }
 
 namespace {

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <expected>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -46,6 +47,8 @@ void encode_user(const User& user, wire::User& out) {
   }
   out.set_write_rate(user.write_rate);
   out.set_read_rate(user.read_rate);
+  out.set_search_cpu(user.search_cpu);
+  if (user.max_shards) out.set_max_shards(*user.max_shards);
 }
 
 Result<User> decode_user(const wire::User& user) {
@@ -53,7 +56,9 @@ Result<User> decode_user(const wire::User& user) {
            .rules = {},
            .keys = {},
            .write_rate = user.write_rate(),
-           .read_rate = user.read_rate()};
+           .read_rate = user.read_rate(),
+           .search_cpu = user.search_cpu(),
+           .max_shards = user.has_max_shards() ? std::optional(user.max_shards()) : std::nullopt};
   for (const wire::Rule& encoded : user.rules()) {
     const auto right = right_of(encoded.right());
     if (!right) {

@@ -107,13 +107,19 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
       ->add_option("--cluster", request.cluster,
                    "the cluster of the backup, if there are several at URL")
       ->type_name("ID");
+  restore
+      ->add_option("--cluster-key", request.cluster_key,
+                   "accept only a backup that this key signed: the last part of a login line")
+      ->type_name("KEY")
+      ->check([](const std::string& key) { return key.empty() ? "it is empty" : ""; });
   restore->add_flag("--incomplete", request.incomplete, "also take a backup that lacks records");
   restore->add_flag("--old-cluster-is-gone", request.old_cluster_is_gone,
                     "take its place, with the old token of --token-file");
   restore->add_flag("--dry-run", request.dry_run,
                     "print which backup it is and the room that it needs, and change nothing");
   restore->footer(
-      "--data names the new data directory, and --token-file a token: see logd --help.");
+      "--data names the new data directory, --token-file a token, and --backup-key-file the keys\n"
+      "of an encrypted backup: see logd --help.");
   restore->fallthrough();
   return restore;
 }

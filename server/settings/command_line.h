@@ -49,6 +49,8 @@ struct RestoreRequest {
   std::string cluster{};
   // Take the newest backup that is not after this time. Empty: the newest one.
   std::string at{};
+  // The public key that must have signed the backup. May be empty.
+  std::string cluster_key{};
   bool incomplete = false;
   bool old_cluster_is_gone = false;
   bool dry_run = false;

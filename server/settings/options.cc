@@ -160,6 +160,16 @@ Result<milliseconds> parse_replace_after(std::string_view text) {
                   "a node that restarts would be replaced; write 10s or more");
 }
 
+Result<milliseconds> parse_max_staleness(std::string_view text) {
+  TRY_ASSIGN(period, parse_period(text));
+  if (period >= std::chrono::seconds(3) && period <= std::chrono::days(365)) return period;
+  return invalid(fmt::format("'{}' is not between 3s and 365d, or off", text));
+}
+
+Result<milliseconds> parse_query_time(std::string_view text) {
+  return at_least(parse_period(text), milliseconds(1), "no query could finish; write 2m or 1h");
+}
+
 Result<milliseconds> parse_retention(std::string_view text) {
   return at_least(parse_period(text), milliseconds(1),
                   "a retention of 0 would keep nothing; write forever for no limit");
@@ -225,6 +235,9 @@ const std::vector<Setting>& settings_table() {
       {"port_file", text(&Options::port_file), "write the bound port to this file once serving"},
       {"cluster.replace_after", value(&Options::replace_after, parse_replace_after, exact_period),
        "rebuild the replicas of a node that is silent for so long (10s or more)"},
+      {"access.max_staleness",
+       value_or("off", &Options::access_max_staleness, parse_max_staleness, exact_period),
+       "stop serving users after this time without a quorum of group 0 (or off)"},
       {"tls.certificate", text(&Options::tls_certificate),
        "certificate for browsers, curl and others (PEM); default: the cluster signs one"},
       {"tls.key", text(&Options::tls_key), "key of tls.certificate (PEM, without a password)"},
@@ -250,10 +263,14 @@ const std::vector<Setting>& settings_table() {
        "age at which backups are deleted, except for the newest (or forever)"},
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
        "records that a backup reads in a second (such as 50MiB/s, or unlimited)"},
+      {"backup.key_file", text(&Options::backup_key_file),
+       "encrypt backups with the first key in this file (see logctl backup key)"},
       {"limits.connections", count(&Options::connections_max, 1, 65536),
        "connections served at once (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
        "memory of the whole process (64MiB or more; auto: depends on the container)"},
+      {"limits.query_time", value(&Options::query_time, parse_query_time, exact_period),
+       "time limit of HTTP queries that collect their result, such as counts and LogQL"},
   };
   // NOLINTEND(modernize-use-designated-initializers)
   return kSettings;

@@ -45,6 +45,8 @@ struct Options {
   std::string zone;
   // The replicas of a node that was silent for so long are rebuilt on others.
   std::chrono::milliseconds replace_after = std::chrono::minutes(10);
+  // A node stops serving users if group 0 has not confirmed them for this long. Empty: never.
+  std::optional<std::chrono::milliseconds> access_max_staleness = std::chrono::minutes(1);
   // Serve everybody, also without encryption and without a login.
   bool insecure = false;
   // PEM files with the certificate for programs that are not ours, such as browsers, and with its
@@ -75,6 +77,8 @@ struct Options {
 
   // A directory or an S3 URL. Empty: the node makes no backups.
   std::string backup_to;
+  // The file of backup keys (net/backup/key_file.h). Empty: backups are not encrypted.
+  std::string backup_key_file;
   std::chrono::milliseconds backup_every = std::chrono::days(1);
   // Empty: backups are never deleted.
   std::optional<std::chrono::milliseconds> backup_keep = std::chrono::days(30);
@@ -85,6 +89,8 @@ struct Options {
   // Memory limit of the whole process. Empty: depends on the machine or its container
   // (resources.h).
   std::optional<std::uint64_t> memory_max;
+  // Time limit of an HTTP query until its reply begins.
+  std::chrono::milliseconds query_time = std::chrono::minutes(2);
 };
 
 // The source of a value: "default", "/etc/lignum/logd.toml:3", "LOGD_LISTEN", "--listen".

@@ -67,6 +67,7 @@ std::string encode_consumers(const StoredConsumers& stored) {
   encode_offsets(stored.offsets, *record.mutable_offsets());
   record.set_members(stored.members);
   record.set_active_us(stored.active);
+  record.set_creator(stored.creator);
   return record.SerializeAsString();
 }
 
@@ -115,14 +116,20 @@ void forget_stored(const schema::ForgetConsumers& forget, StoredConsumers& store
 
 }  // namespace
 
-Payload encode_commit_offsets(const ConsumerKey& key, const CommittedOffsets& offsets) {
+Payload encode_commit_offsets(const ConsumerKey& key, const CommittedOffsets& offsets,
+                              const std::string& user) {
   return encode_for(key, [&](schema::ConsumerCommand& body) {
+    body.set_user(user);
     encode_offsets(offsets, *body.mutable_commit()->mutable_offsets());
   });
 }
 
-Payload encode_set_members(const ConsumerKey& key, const std::string& members) {
-  return encode_for(key, [&](schema::ConsumerCommand& body) { body.set_members(members); });
+Payload encode_set_members(const ConsumerKey& key, const std::string& members,
+                           const std::string& user) {
+  return encode_for(key, [&](schema::ConsumerCommand& body) {
+    body.set_user(user);
+    body.set_members(members);
+  });
 }
 
 Payload encode_forget_consumers(const ConsumerKey& key, std::optional<TimeUs> idle_since) {
@@ -155,10 +162,10 @@ void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs stamp) 
       .name = command.name()};
   const auto [at, fresh] = groups_.try_emplace(key);
   StoredConsumers& stored = at->second;
-  std::size_t& shard_bytes = bytes_[key.home];
-  if (!fresh) shard_bytes -= bytes_of_consumers(key, stored);
-  const std::size_t room =
-      kShardBytesMax - std::min(kShardBytesMax, shard_bytes + bytes_of_consumers(key, stored));
+  if (!fresh) uncount(key, stored);
+  const std::string creator = stored.creator;
+  if (creator.empty()) stored.creator = command.user();
+  const std::size_t room = room_for(key, stored);
   if (command.has_forget()) {
     forget_stored(command.forget(), stored);
     last_fitted_ = true;
@@ -166,13 +173,37 @@ void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs stamp) 
     last_fitted_ = command.has_commit() ? commit(command, room, stored)
                                         : set_members(command.members(), room, stored);
     if (last_fitted_) stored.active = stamp;
+    if (!last_fitted_) stored.creator = creator;
   }
   if (has_content(stored)) {
-    shard_bytes += bytes_of_consumers(key, stored);
+    count(key, stored);
   } else {
     groups_.erase(at);
   }
   changed_.insert(key);
+}
+
+std::size_t ConsumerTable::room_for(const ConsumerKey& key, const StoredConsumers& stored) const {
+  const auto with_it = [&](const auto& sizes, const auto& owner) {
+    const auto found = sizes.find(owner);
+    return bytes_of_consumers(key, stored) + (found == sizes.end() ? 0 : found->second);
+  };
+  const std::size_t free = kShardBytesMax - std::min(kShardBytesMax, with_it(bytes_, key.home));
+  if (stored.creator.empty()) return free;
+  const std::size_t held = with_it(creator_bytes_, std::pair(key.home, stored.creator));
+  return (free - std::min(free, held)) / 2;
+}
+
+void ConsumerTable::count(const ConsumerKey& key, const StoredConsumers& stored) {
+  bytes_[key.home] += bytes_of_consumers(key, stored);
+  creator_bytes_[{key.home, stored.creator}] += bytes_of_consumers(key, stored);
+}
+
+void ConsumerTable::uncount(const ConsumerKey& key, const StoredConsumers& stored) {
+  bytes_.at(key.home) -= bytes_of_consumers(key, stored);
+  const auto held = creator_bytes_.find({key.home, stored.creator});
+  held->second -= bytes_of_consumers(key, stored);
+  if (held->second == 0) creator_bytes_.erase(held);
 }
 
 bool ConsumerTable::commit(const schema::ConsumerCommand& command, std::size_t room,
@@ -200,6 +231,7 @@ void ConsumerTable::drop(ShardKey home) {
   auto each = groups_.lower_bound({.home = home, .name = {}});
   while (each != groups_.end() && each->first.home == home) {
     changed_.insert(each->first);
+    uncount(each->first, each->second);
     each = groups_.erase(each);
   }
   bytes_.erase(home);
@@ -241,13 +273,14 @@ Result<const ConsumerTable::Groups::value_type*> ConsumerTable::restore(std::str
   }
   StoredConsumers stored{.offsets = decode_offsets(record.offsets()),
                          .members = record.members(),
-                         .active = record.active_us()};
+                         .active = record.active_us(),
+                         .creator = record.creator()};
   stored.offset_bytes = bytes_of_offsets(stored.offsets);
   const auto [at, fresh] =
       groups_.emplace(ConsumerKey{.home = *home, .name = std::string(key.substr(kShardKeyBytes))},
                       std::move(stored));
   if (!fresh) return fail(Errc::kCorrupt, "the record of a consumer group is there twice");
-  bytes_[*home] += bytes_of_consumers(at->first, at->second);
+  count(at->first, at->second);
   return &*at;
 }
 

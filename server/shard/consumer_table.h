@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -57,13 +58,17 @@ struct StoredConsumers {
   TimeUs active = 0;
   // About the size of `offsets`.
   std::size_t offset_bytes = 0;
+  // The first user that has stored something in it. Empty in a cluster without users.
+  std::string creator{};
   friend bool operator==(const StoredConsumers&, const StoredConsumers&) = default;
 };
 
-// Payloads of kCommand entries; see ConsumerCommand in net/proto/commands.proto.
-[[nodiscard]] Payload encode_commit_offsets(const ConsumerKey& key,
-                                            const CommittedOffsets& offsets);
-[[nodiscard]] Payload encode_set_members(const ConsumerKey& key, const std::string& members);
+// Payloads of kCommand entries; see ConsumerCommand in net/proto/commands.proto. `user` becomes
+// the creator of a consumer group that has none.
+[[nodiscard]] Payload encode_commit_offsets(const ConsumerKey& key, const CommittedOffsets& offsets,
+                                            const std::string& user = {});
+[[nodiscard]] Payload encode_set_members(const ConsumerKey& key, const std::string& members,
+                                         const std::string& user = {});
 [[nodiscard]] Payload encode_forget_consumers(const ConsumerKey& key,
                                               std::optional<TimeUs> idle_since);
 [[nodiscard]] Payload encode_forget_streams(const ConsumerKey& key,
@@ -83,7 +88,8 @@ class ConsumerTable {
   // Limit for the offsets of one consumer group, and for its members. So its pair fits into an
   // image and into a message.
   static constexpr std::size_t kPartBytesMax = std::size_t{4} << 20;
-  // Limit for all consumer groups of one shard.
+  // Limit for all consumer groups of one shard. Those of one creator may grow only while they take
+  // no more than remains free (the rule of net/wire/budget.h).
   static constexpr std::size_t kShardBytesMax = std::size_t{16} << 20;
   // What an offset counts, without its text.
   static constexpr std::size_t kOffsetBytes = 48;
@@ -119,9 +125,17 @@ class ConsumerTable {
   [[nodiscard]] static bool set_members(const std::string& members, std::size_t room,
                                         StoredConsumers& stored);
 
+  // Returns by how many bytes a consumer group may grow. It must not be counted at the moment.
+  [[nodiscard]] std::size_t room_for(const ConsumerKey& key, const StoredConsumers& stored) const;
+  // Add a consumer group to the sizes below, and remove it.
+  void count(const ConsumerKey& key, const StoredConsumers& stored);
+  void uncount(const ConsumerKey& key, const StoredConsumers& stored);
+
   Groups groups_;
   // The sizes of the consumer groups in each shard.
   std::map<ShardKey, std::size_t> bytes_;
+  // The same by shard and creator. Without entries of 0.
+  std::map<std::pair<ShardKey, std::string>, std::size_t> creator_bytes_;
   std::set<ConsumerKey> changed_;
   bool last_fitted_ = true;
 };

@@ -110,6 +110,7 @@ Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after) {
       *take.mutable_open());
   take.set_after_us(after);
   take.set_last_append_us(before.last_append);
+  take.set_event_lead_us(before.event_lead);
   if (mutant(Mutant::kProducersStayBehind)) return encode(command);
   if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
   for (const auto& [id, session] : before.producers.sessions()) {
@@ -217,6 +218,7 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_first(shard.first.value());
   record.set_after_us(shard.after);
   record.set_before_first_us(shard.before_first);
+  record.set_event_lead_us(shard.event_lead);
   if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
   return record.SerializeAsString();
 }
@@ -243,6 +245,7 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   }
   shard.first = Offset(record.first());
   shard.after = record.after_us();
+  shard.event_lead = record.event_lead_us();
   shard.before_first = record.before_first_us();
   if (record.has_successor()) shard.successor = decode_section(record.successor());
   return {};

@@ -26,6 +26,7 @@
 #include "server/shard/producer_table.h"
 #include "server/shard/shard_records.h"
 #include "storage/format/checksums.h"
+#include "storage/format/event_lead.h"
 #include "storage/format/record_batch.h"
 #include "storage/node/state_store.h"
 
@@ -105,6 +106,8 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
       entry.payload.bytes());
   shard.next = shard.next + header.record_count;
   shard.last_append = header.append_time;
+  shard.event_lead =
+      std::max(shard.event_lead, event_lead(header.event_time_max, header.append_time));
   newest_batch_ = header.append_time;
   changed_shards_.insert(header.shard);
   const auto producer = parsed->producer();
@@ -248,7 +251,8 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
               .producers = ProducerTable(sessions_max_),
               .first = Offset(open.start()),
               .after = body.after_us(),
-              .before_first = body.last_append_us()};
+              .before_first = body.last_append_us(),
+              .event_lead = body.event_lead_us()};
   const auto wrong = [] { return fail(Errc::kCorrupt, "a shard comes with a wrong producer"); };
   if (body.evicted_producer() < 0) return wrong();
   if (body.has_evicted_producer()) {

@@ -56,6 +56,8 @@ struct Shard {
   TimeUs after = 0;
   // Append time of the record before `first`; 0 if there is none, or it is unknown.
   TimeUs before_first = 0;
+  // The largest event_lead() of any batch so far, also in older sections.
+  TimeUs event_lead = 0;
   // Set once it is sealed. It begins at `next`, unless a recovery has lost the records between.
   std::optional<net::Section> successor{};
   friend bool operator==(const Shard&, const Shard&) = default;

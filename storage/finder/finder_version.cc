@@ -12,7 +12,7 @@ namespace lignum::storage {
 
 std::uint32_t finder_version() {
   // To be raised when the bytes change, or what counts as a word or a value.
-  constexpr std::uint32_t kFormat = 2;
+  constexpr std::uint32_t kFormat = 3;
   const std::string_view unicode = utf8proc_unicode_version();
   return crc32c(std::as_bytes(std::span(unicode))) << 16U | kFormat;
 }

@@ -54,36 +54,49 @@ std::string trailing_text(std::size_t bytes) {
   return std::to_string(bytes) + " unexpected bytes follow the end of the compressed stream";
 }
 
-// Output of unknown length. Grows by doubling, up to one byte more than the limit: that byte shows
-// that the limit was exceeded.
-class BoundedOutput {
- public:
-  BoundedOutput(std::size_t compressed, std::size_t bytes_max) : bytes_max_(bytes_max) {
-    bytes_.resize(std::min(bytes_max_ + 1, std::max<std::size_t>(4 * compressed, 4096)));
-  }
-  // Returns free space to write to. Not empty until the limit is exceeded.
-  std::span<std::byte> room() {
-    if (used_ == bytes_.size()) {
-      bytes_.resize(std::min(bytes_max_ + 1, 2 * bytes_.size()));
-    }
-    return std::span(bytes_).subspan(used_);
-  }
-  void take(std::size_t count) { used_ += count; }
-  [[nodiscard]] bool too_large() const { return used_ > bytes_max_; }
-  Output finish() {
-    bytes_.resize(used_);
-    return std::move(bytes_);
+struct OutputLimit {
+  std::size_t bytes_max = 0;
+  const MemoryCheck& check;
+
+  // Called before a buffer of `from` bytes is replaced by one of `to` bytes.
+  [[nodiscard]] Result<void> grow(std::size_t from, std::size_t to) const {
+    return check ? check(from + to) : Result<void>();
   }
   [[nodiscard]] std::unexpected<Error> refuse(Codec codec) const {
     return fail(Errc::kTooLarge, std::string(codec_name(codec)) +
                                      " records decompress to more than " +
-                                     std::to_string(bytes_max_) + " bytes");
+                                     std::to_string(bytes_max) + " bytes");
+  }
+};
+
+// Output of unknown length. Grows by doubling, up to one byte more than the limit: that byte shows
+// that the limit was exceeded.
+class BoundedOutput {
+ public:
+  BoundedOutput(std::size_t compressed, const OutputLimit& limit)
+      : first_bytes_(std::max<std::size_t>(4 * compressed, 4096)), limit_(limit) {}
+  // Returns free space to write to. Not empty until the limit is exceeded.
+  Result<std::span<std::byte>> room() {
+    if (used_ == bytes_.size()) {
+      const std::size_t size = std::min(limit_.bytes_max + 1, std::max(first_bytes_, 2 * used_));
+      TRY(limit_.grow(used_, size));
+      bytes_.reserve(size);
+      bytes_.resize(size);
+    }
+    return std::span(bytes_).subspan(used_);
+  }
+  void take(std::size_t count) { used_ += count; }
+  [[nodiscard]] bool too_large() const { return used_ > limit_.bytes_max; }
+  Output finish() {
+    bytes_.resize(used_);
+    return std::move(bytes_);
   }
 
  private:
   Output bytes_;
   std::size_t used_ = 0;
-  std::size_t bytes_max_;
+  std::size_t first_bytes_;
+  const OutputLimit& limit_;
 };
 
 Bytef* zlib_bytes(const std::byte* bytes) {
@@ -116,25 +129,25 @@ bool starts_gzip_member(Bytes bytes) {
 }
 
 // `window_bits` selects the header, as for inflateInit2().
-Result<Output> inflate_all(Bytes bytes, int window_bits, Frames frames, std::size_t bytes_max) {
+Result<Output> inflate_all(Bytes bytes, int window_bits, Frames frames, const OutputLimit& limit) {
   const std::string_view format = window_bits == kGzipWindowBits ? "gzip" : "deflate";
   z_stream stream{};
   if (inflateInit2(&stream, window_bits) != Z_OK) {
     return fail(Errc::kInternal, "zlib: inflateInit2 failed");
   }
   const std::unique_ptr<z_stream, int (*)(z_stream*)> end(&stream, inflateEnd);
-  BoundedOutput output(bytes.size(), bytes_max);
+  BoundedOutput output(bytes.size(), limit);
   stream.next_in = zlib_bytes(bytes.data());
   stream.avail_in = static_cast<uInt>(bytes.size());
   int result = Z_OK;
   while (result == Z_OK) {
-    const auto room = output.room();
+    TRY_ASSIGN(room, output.room());
     stream.next_out = zlib_bytes(room.data());
     stream.avail_out = static_cast<uInt>(room.size());
     result = inflate(&stream, Z_NO_FLUSH);
     output.take(room.size() - stream.avail_out);
     if (output.too_large()) {
-      return output.refuse(Codec::kGzip);
+      return limit.refuse(Codec::kGzip);
     }
     if (result == Z_STREAM_END && frames == Frames::kSeveral &&
         starts_gzip_member(bytes.last(stream.avail_in))) {
@@ -157,20 +170,21 @@ Result<Output> snap(Bytes bytes) {
   return output;
 }
 
-Result<void> unsnap_block(Bytes block, std::size_t bytes_max, Output& output) {
+Result<void> unsnap_block(Bytes block, const OutputLimit& limit, Output& output) {
   const auto* data = reinterpret_cast<const char*>(block.data());
   std::size_t length = 0;
   if (!snappy::GetUncompressedLength(data, block.size(), &length)) {
     return damaged(Codec::kSnappy, "bad length of a block");
   }
-  if (length > bytes_max - output.size()) {
-    return BoundedOutput(0, bytes_max).refuse(Codec::kSnappy);
+  if (length > limit.bytes_max - output.size()) {
+    return limit.refuse(Codec::kSnappy);
   }
   // Check first, so that a wrong length does not cost memory.
   if (!snappy::IsValidCompressedBuffer(data, block.size())) {
     return damaged(Codec::kSnappy, "bad block");
   }
   const std::size_t start = output.size();
+  if (start + length > output.capacity()) TRY(limit.grow(start, start + std::max(start, length)));
   output.resize(start + length);
   if (!snappy::RawUncompress(data, block.size(), reinterpret_cast<char*>(output.data() + start))) {
     return damaged(Codec::kSnappy, "bad block");
@@ -183,14 +197,14 @@ Result<void> unsnap_block(Bytes block, std::size_t bytes_max, Output& output) {
 constexpr std::array<std::uint8_t, 8> kJavaMagic = {0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0};
 constexpr std::size_t kJavaHeaderBytes = 16;
 
-Result<Output> unsnap(Bytes bytes, std::size_t bytes_max) {
+Result<Output> unsnap(Bytes bytes, const OutputLimit& limit) {
   Output output;
   const bool framed =
       bytes.size() >= kJavaHeaderBytes &&
       std::equal(kJavaMagic.begin(), kJavaMagic.end(), bytes.begin(),
                  [](std::uint8_t magic, std::byte byte) { return std::byte{magic} == byte; });
   if (!framed) {
-    TRY(unsnap_block(bytes, bytes_max, output));
+    TRY(unsnap_block(bytes, limit, output));
     return output;
   }
   ByteCursor cursor(bytes.subspan(kJavaHeaderBytes));
@@ -200,7 +214,7 @@ Result<Output> unsnap(Bytes bytes, std::size_t bytes_max) {
     if (!block) {
       return damaged(Codec::kSnappy, "a block passes the end");
     }
-    TRY(unsnap_block(*block, bytes_max, output));
+    TRY(unsnap_block(*block, limit, output));
   }
   return output;
 }
@@ -216,16 +230,16 @@ Result<Output> lz4(Bytes bytes) {
   return output;
 }
 
-Result<Output> unlz4(Bytes bytes, Frames frames, std::size_t bytes_max) {
+Result<Output> unlz4(Bytes bytes, Frames frames, const OutputLimit& limit) {
   LZ4F_dctx* raw = nullptr;
   if (LZ4F_isError(LZ4F_createDecompressionContext(&raw, LZ4F_VERSION)) != 0U) {
     return fail(Errc::kInternal, "lz4: no decompression context");
   }
   const std::unique_ptr<LZ4F_dctx, LZ4F_errorCode_t (*)(LZ4F_dctx*)> context(
       raw, LZ4F_freeDecompressionContext);
-  BoundedOutput output(bytes.size(), bytes_max);
+  BoundedOutput output(bytes.size(), limit);
   for (;;) {
-    const auto room = output.room();
+    TRY_ASSIGN(room, output.room());
     std::size_t produced = room.size();
     std::size_t consumed = bytes.size();
     const std::size_t hint =
@@ -236,7 +250,7 @@ Result<Output> unlz4(Bytes bytes, Frames frames, std::size_t bytes_max) {
     output.take(produced);
     bytes = bytes.subspan(consumed);
     if (output.too_large()) {
-      return output.refuse(Codec::kLz4);
+      return limit.refuse(Codec::kLz4);
     }
     if (hint == 0 && bytes.empty()) {
       return output.finish();
@@ -259,17 +273,17 @@ Result<Output> zstd(Bytes bytes, int level) {
   return output;
 }
 
-Result<Output> unzstd(Bytes bytes, Frames frames, std::size_t bytes_max) {
+Result<Output> unzstd(Bytes bytes, Frames frames, const OutputLimit& limit) {
   const std::unique_ptr<ZSTD_DCtx, std::size_t (*)(ZSTD_DCtx*)> context(ZSTD_createDCtx(),
                                                                         ZSTD_freeDCtx);
   if (!context || ZSTD_isError(ZSTD_DCtx_setParameter(context.get(), ZSTD_d_windowLogMax,
                                                       kZstdWindowLogMax)) != 0U) {
     return fail(Errc::kInternal, "zstd: no decompression context");
   }
-  BoundedOutput output(bytes.size(), bytes_max);
+  BoundedOutput output(bytes.size(), limit);
   ZSTD_inBuffer in{.src = bytes.data(), .size = bytes.size(), .pos = 0};
   for (;;) {
-    const auto room = output.room();
+    TRY_ASSIGN(room, output.room());
     ZSTD_outBuffer out{.dst = room.data(), .size = room.size(), .pos = 0};
     const std::size_t before = in.pos;
     const std::size_t hint = ZSTD_decompressStream(context.get(), &out, &in);
@@ -278,7 +292,7 @@ Result<Output> unzstd(Bytes bytes, Frames frames, std::size_t bytes_max) {
     }
     output.take(out.pos);
     if (output.too_large()) {
-      return output.refuse(Codec::kZstd);
+      return limit.refuse(Codec::kZstd);
     }
     if (hint == 0 && in.pos == in.size) {
       return output.finish();
@@ -290,21 +304,23 @@ Result<Output> unzstd(Bytes bytes, Frames frames, std::size_t bytes_max) {
   }
 }
 
-Result<Output> decompress_frames(Codec codec, Bytes bytes, Frames frames, std::size_t bytes_max) {
+Result<Output> decompress_frames(Codec codec, Bytes bytes, Frames frames,
+                                 const OutputLimit& limit) {
   switch (codec) {
     case Codec::kNone:
-      if (bytes.size() > bytes_max) {
-        return BoundedOutput(0, bytes_max).refuse(codec);
+      if (bytes.size() > limit.bytes_max) {
+        return limit.refuse(codec);
       }
+      TRY(limit.grow(0, bytes.size()));
       return Output(bytes.begin(), bytes.end());
     case Codec::kGzip:
-      return inflate_all(bytes, kGzipWindowBits, frames, bytes_max);
+      return inflate_all(bytes, kGzipWindowBits, frames, limit);
     case Codec::kSnappy:
-      return unsnap(bytes, bytes_max);
+      return unsnap(bytes, limit);
     case Codec::kLz4:
-      return unlz4(bytes, frames, bytes_max);
+      return unlz4(bytes, frames, limit);
     case Codec::kZstd:
-      return unzstd(bytes, frames, bytes_max);
+      return unzstd(bytes, frames, limit);
   }
   return fail(Errc::kInternal, "unknown codec");
 }
@@ -356,20 +372,25 @@ std::size_t decompressed_bytes(Bytes bytes, std::size_t bytes_max) {
   return size <= bytes_max ? size : 0;
 }
 
-Result<std::vector<std::byte>> decompress(Codec codec, Bytes bytes, std::size_t bytes_max) {
-  return decompress_frames(codec, bytes, Frames::kOne, bytes_max);
+Result<std::vector<std::byte>> decompress(Codec codec, Bytes bytes, std::size_t bytes_max,
+                                          const MemoryCheck& check) {
+  return decompress_frames(codec, bytes, Frames::kOne, {.bytes_max = bytes_max, .check = check});
 }
 
 Result<std::vector<std::byte>> decompress_concatenated(Codec codec, Bytes bytes,
-                                                       std::size_t bytes_max) {
-  return decompress_frames(codec, bytes, Frames::kSeveral, bytes_max);
+                                                       std::size_t bytes_max,
+                                                       const MemoryCheck& check) {
+  return decompress_frames(codec, bytes, Frames::kSeveral,
+                           {.bytes_max = bytes_max, .check = check});
 }
 
-Result<std::vector<std::byte>> decompress_deflate(Bytes bytes, std::size_t bytes_max) {
+Result<std::vector<std::byte>> decompress_deflate(Bytes bytes, std::size_t bytes_max,
+                                                  const MemoryCheck& check) {
   // RFC 1950, section 2.2: the method is 8, and the two header bytes are a multiple of 31.
   const std::uint16_t header = bytes.size() < 2 ? 0 : load_be<std::uint16_t>(bytes, 0);
   const bool has_header = (header & 0x0F00U) == 0x0800U && header % 31 == 0;
-  return inflate_all(bytes, has_header ? MAX_WBITS : -MAX_WBITS, Frames::kOne, bytes_max);
+  return inflate_all(bytes, has_header ? MAX_WBITS : -MAX_WBITS, Frames::kOne,
+                     {.bytes_max = bytes_max, .check = check});
 }
 
 }  // namespace lignum

@@ -13,6 +13,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -42,10 +43,15 @@ enum class Codec : std::uint8_t { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, k
 // The size that a zstd frame says it has decompressed. 0 if it says none, or more than `bytes_max`.
 [[nodiscard]] std::size_t decompressed_bytes(Bytes bytes, std::size_t bytes_max);
 
+// Is told the total number of bytes that decompression is about to hold. An error ends the
+// decompression and is returned unchanged. May be empty.
+using MemoryCheck = std::function<Result<void>(std::size_t bytes)>;
+
 // Decompresses all of `bytes`. kTooLarge if the result would exceed `bytes_max`; kCorrupt if
 // `bytes` is not exactly one stream of this codec.
 [[nodiscard]] Result<std::vector<std::byte>> decompress(Codec codec, Bytes bytes,
-                                                        std::size_t bytes_max);
+                                                        std::size_t bytes_max,
+                                                        const MemoryCheck& check = {});
 
 // As decompress(), but accepts several gzip members (RFC 1952, section 2.2) or zstd or lz4 frames
 // in a row, as the command-line tools do. `bytes_max` applies to their sum.
@@ -53,10 +59,12 @@ enum class Codec : std::uint8_t { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, k
 // Not for record batches: consumers receive them unchanged, and librdkafka reads only the first
 // gzip member of one.
 [[nodiscard]] Result<std::vector<std::byte>> decompress_concatenated(Codec codec, Bytes bytes,
-                                                                     std::size_t bytes_max);
+                                                                     std::size_t bytes_max,
+                                                                     const MemoryCheck& check = {});
 
 // Decompresses one deflate stream, with a zlib header (RFC 1950) or raw (RFC 1951): HTTP clients
 // send both as "deflate". Fails as decompress().
-[[nodiscard]] Result<std::vector<std::byte>> decompress_deflate(Bytes bytes, std::size_t bytes_max);
+[[nodiscard]] Result<std::vector<std::byte>> decompress_deflate(Bytes bytes, std::size_t bytes_max,
+                                                                const MemoryCheck& check = {});
 
 }  // namespace lignum

@@ -221,6 +221,7 @@ Result<BatchSummary> validate_batch(Bytes batch, const BatchLimits& limits) {
   } else {
     TRY_ASSIGN(records, decompress_records(batch, summary.codec, limits));
     TRY(walk_records(records, header, limits.record_bytes_max, summary));
+    summary.saved_bytes = std::max(kBatchHeaderBytes + records.size(), batch.size()) - batch.size();
   }
   return summary;
 }

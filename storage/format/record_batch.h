@@ -115,6 +115,8 @@ struct BatchSummary {
   std::optional<ProducerStamp> producer;
   Codec codec = Codec::kNone;
   std::size_t bytes = 0;
+  // How many more bytes the batch has after decompression.
+  std::size_t saved_bytes = 0;
 };
 
 // Validates a batch before it is admitted (rules A6). After this check the server does not look at

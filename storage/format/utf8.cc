@@ -81,4 +81,16 @@ bool is_utf8(std::string_view text) {
   return true;
 }
 
+std::size_t escaped_size(std::string_view text) {
+  // \u0001
+  constexpr std::size_t kEscapeBytes = 6;
+  if (!is_utf8(text)) return kEscapeBytes * text.size() + 2;
+  std::size_t bytes = text.size() + 2;
+  for (const char c : text) {
+    if (c == '"' || c == '\\') ++bytes;
+    if (static_cast<unsigned char>(c) < ' ' || c == '\x7F') bytes += kEscapeBytes - 1;
+  }
+  return bytes;
+}
+
 }  // namespace lignum

@@ -31,5 +31,7 @@ inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 [[nodiscard]] std::string visible(std::string_view text);
 // True for well-formed UTF-8.
 [[nodiscard]] bool is_utf8(std::string_view text);
+// An upper bound for the size of `text` as a JSON string, also after visible().
+[[nodiscard]] std::size_t escaped_size(std::string_view text);
 
 }  // namespace lignum

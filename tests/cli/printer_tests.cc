@@ -277,7 +277,8 @@ TEST(ReadBack, WhatIsNoRecordIsRefusedByName) {
            {R"({"msg":"x","level":"loud"})", "'level' is"},
            {R"({"msg":"x","event_time":5.5})", "'event_time' is"},
            {R"({"msg":"x","fields":[]})", "'fields' is"},
-           {R"({"msg":"x","fields":{"a":null}})", "'a' is"}}) {
+           {R"({"msg":"x","event_nanos":1000000})", "'event_nanos' is"},
+           {R"({"msg":"x","fields":{"a":true}})", "'a' is"}}) {
     const auto record = intake::parse_record(line, input);
     ASSERT_FALSE(record) << line;
     EXPECT_EQ(record.error().code(), Errc::kInvalidArgument);

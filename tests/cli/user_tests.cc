@@ -110,6 +110,19 @@ TEST_F(Users, HaveRightsOnConsumerGroups) {
   EXPECT_THAT(run({"ls"}).out, HasSubstr("group shop-*"));
 }
 
+TEST_F(Users, KeepTheirQuotasWhenOtherSettingsChange) {
+  add_ada();
+  ASSERT_TRUE(run({"add", "shop", "--search-cpu", "50%", "--max-shards", "0"}).outcome);
+  ASSERT_TRUE(run({"set", "shop", "--read", "app"}).outcome);
+  EXPECT_THAT(run({"ls"}).out, HasSubstr("read app; search-cpu 50%; max-shards 0"));
+  ASSERT_TRUE(run({"set", "shop", "--search-cpu", "unlimited"}).outcome);
+  EXPECT_EQ(client_.users.at("shop").search_cpu, 0U);
+  for (const char* wrong : {"50", "0%", "%", "0.5%"}) {
+    EXPECT_THAT(refusal({"set", "shop", "--search-cpu", wrong}), HasSubstr("such as 50%"));
+  }
+  EXPECT_THAT(refusal({"set", "shop", "--max-shards", "many"}), HasSubstr("must be a number"));
+}
+
 TEST_F(Users, AreChangedRuleByRule) {
   add_ada();
   ASSERT_TRUE(

@@ -103,10 +103,17 @@ if(TARGET logd AND TARGET logctl)
   endif()
 
   if(PYTHON3)
-    foreach(test lists topic_config units)
+    foreach(test backup_security lists topic_config units)
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 180)
+    endforeach()
+    add_test(NAME systemd_units COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/systemd_test.py)
+    set_tests_properties(systemd_units PROPERTIES LABELS cluster TIMEOUT 180 SKIP_RETURN_CODE 77)
+    foreach(test Rotation MissedRotation Revocation IsolatedNode Audit)
+      add_test(NAME secrets_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/secrets_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(secrets_${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 300)
     endforeach()
     foreach(test Membership Tunnel FollowAfterLoss)
       add_test(NAME operations_${test} COMMAND ${PYTHON3} -B

@@ -171,7 +171,7 @@ class Lists(NodeCase):
             self.check(lambda user: re.findall(metric + r'\{consumer_group="([^"]+)"',
                                                self.get(user, "/metrics")), User.groups)
         self.check(lambda user: set(re.findall(r'stream="([^"]+)"', self.get(user, "/metrics"))),
-                   lambda user: {GROUPS[group] for group in user.groups()})
+                   lambda user: {GROUPS[group] for group in user.groups()} & user.visible())
 
     def test_kafka_metadata(self):
         self.check(lambda user: user.kafka.metadata(), User.topics)

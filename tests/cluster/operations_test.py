@@ -131,7 +131,10 @@ class Membership(ClusterCase):
         self.start(3)
 
         self.logctl("node", "drain", 3)
+        self.assertIn("shrinking to one node\nnode 3 is drained: stop it, then run "
+                      "'logctl node remove 3'", self.status())
         self.kill(3)
+        self.assertRegex(self.status(), "(?s)shrinking to one node.*node 3 is drained: run")
         self.logctl("node", "remove", 3)
         self.kill(2)
         self.start(2)

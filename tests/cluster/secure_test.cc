@@ -134,7 +134,7 @@ TEST_F(Secure, ANewClusterServesNobodyBeforeItsFirstUser) {
 }
 
 // What a node replies to the hello of one that does not encrypt.
-std::optional<wire::Response> greet_as_older_node(const Node& node, const std::string& token) {
+std::optional<wire::Response> greet_as_plain_node(const Node& node) {
   RawPeer client(node.port());
   wire::Request request;
   request.set_id(1);
@@ -148,28 +148,17 @@ std::optional<wire::Response> greet_as_older_node(const Node& node, const std::s
   hello.set_incarnation(7);
   hello.set_to(1);
   hello.set_command_version(1);
-  hello.set_token(token);
   RawPeer peer(node.port());
   peer.send(request);
   return peer.receive();
 }
 
-TEST(PlainText, OfNodesIsAcceptedOnlyWithInsecureAndTheToken) {
-  const std::string wrong(64, '1');
+TEST(PlainText, OfNodesIsRefusedEvenWithInsecure) {
   Node open({.flags = {"--insecure"}, .host = "0.0.0.0"});
   ASSERT_TRUE(open.start()) << open.errors();
-  const std::string token = read_file(open.data() / "token");
-  const auto accepted = greet_as_older_node(open, token);
-  ASSERT_TRUE(accepted);
-  EXPECT_TRUE(accepted->has_hello()) << accepted->failure().message();
-  const auto refused = greet_as_older_node(open, wrong);
+  const auto refused = greet_as_plain_node(open);
   ASSERT_TRUE(refused);
   EXPECT_TRUE(refused->has_failure());
-  Node closed({.host = "0.0.0.0"});
-  ASSERT_TRUE(closed.start()) << closed.errors();
-  const auto plain = greet_as_older_node(closed, read_file(closed.data() / "token"));
-  ASSERT_TRUE(plain);
-  EXPECT_TRUE(plain->has_failure());
 }
 
 // The login, for a client that begins with this node.

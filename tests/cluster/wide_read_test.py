@@ -1,7 +1,11 @@
 #!/usr/bin/env python3
 """Every way to read works on '*' with 1,030 streams, which have more than 4,096 shards."""
 
+import contextlib
+import http.client
 import json
+import re
+import signal
 import sys
 import urllib.parse
 
@@ -79,12 +83,33 @@ def test_tail(cluster):
     expect("size of a moved shard", next(listed)["records"], 2)
 
 
+def test_lagging_node(cluster):
+    """A node that resumes with a request in its socket counts the streams that it has missed."""
+    port = int(re.search(r"HTTP on [\d.]+:(\d+)", (cluster.folder / "log2").read_text())[1])
+
+    def catches_up(prefix):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=120)) as web:
+            web.request("GET", "/v1/streams")
+            web.getresponse().read()
+            cluster.nodes[2].send_signal(signal.SIGSTOP)
+            for number in range(5):
+                cluster.append(f"{prefix}{number}", "line")
+            web.request("GET", f"/v1/streams/{prefix}*/counts")
+            cluster.nodes[2].send_signal(signal.SIGCONT)
+            return json.loads(web.getresponse().read()) == {"records": 5}
+    # On a slow machine the node may lose its leader meanwhile, and then answers from what it knows.
+    expect("a pattern on a lagging node", any(map(catches_up, "abcde")), True)
+
+
 def main():
     with Cluster(sys.argv[1]) as cluster:
         cluster.start(1)
         cluster.fill(range(1, STREAMS + 1))
         for test in (test_reads, test_sizes, test_paging, test_events_resume, test_tail):
             test(cluster)
+    with Cluster(sys.argv[1]) as cluster:
+        cluster.start(3)
+        test_lagging_node(cluster)
 
 
 main()

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <string_view>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -26,15 +27,17 @@ void fuzz_one(Bytes bytes) {
   Request request;
   request.method = "GET";
   if (set_target(request, target) && request.path.size() > 2) {
-    static_cast<void>(record_wish(request, kNow, TimeOf::kEvent));
+    static_cast<void>(record_wish(request, kNow, TimeOf::kEvent, net::MemoryMeter::unlimited()));
   }
   static_cast<void>(login_of(target));
-  if (const auto items = json_items(body)) {
-    for (const std::string_view item : *items) CHECK(!item.empty() && body.contains(item));
-  }
+  visit_json_items(body, [body](std::string_view item) {
+    CHECK(!item.empty() && body.contains(item));
+    return true;
+  });
   request.headers = {{"content-encoding", "gzip"}};
   request.body = body;
-  const auto content = take_content(request, kBodyMax);
+  Content decoded(net::MemoryMeter::unlimited());
+  const auto content = decoded.decode(request, kBodyMax);
   CHECK(!content || content->size() <= kBodyMax);
 }
 

@@ -50,7 +50,7 @@ class Play {
     for (auto& each : peers_) each.reset();
     node_.world.advance(net::kSecond);
     CHECK(!node_.world.dead);
-    CHECK(broker_->shared->memory.held() == 0);
+    CHECK(broker_->held() == 0);
     CHECK(*broker_->shared->without_login == 0);
     for (const GroupId group : {GroupId(1), GroupId(2)}) {
       CHECK(node_.host().router().on_group(group, [](DataGroup& data) {

@@ -2,6 +2,7 @@
 // byte that chooses JSON, protobuf that is compressed here, or the compressed body itself; then the
 // body.
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string_view>
@@ -15,14 +16,17 @@
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/http/limited_memory.h"
 
 namespace lignum::fuzz {
 
 namespace {
 
 void push(std::string_view body, server::http::Encoding encoding) {
-  const auto records = server::http::read_loki_push(body, encoding, std::nullopt);
+  server::http::LimitedMemory memory(std::size_t{16} << 20U);
+  const auto records = server::http::read_loki_push(body, encoding, std::nullopt, memory.meter);
   if (!records) return;
+  CHECK(memory.covers(*records));
   for (const auto& sent : records->records) {
     CHECK(server::check_new_stream_name(sent.stream));
     for (const Field& field : sent.record.fields) CHECK(field.name != kLevelHeader);

@@ -1,6 +1,7 @@
 // Logs of OpenTelemetry: any body is taken or refused, and what is taken can be appended. Input: a
 // byte that chooses the encoding, then the body.
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 
@@ -12,6 +13,7 @@
 #include "server/meta/stream_settings.h"
 #include "storage/format/level.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/http/limited_memory.h"
 
 namespace lignum::fuzz {
 
@@ -20,11 +22,14 @@ void fuzz_one(Bytes bytes) {
   Input input(bytes);
   const Encoding encoding =
       input.take<std::uint8_t>() % 2 == 0 ? Encoding::kProtobuf : Encoding::kJson;
-  const auto records = server::http::read_otlp_logs(text_of(input.rest()), encoding, std::nullopt);
+  server::http::LimitedMemory memory(std::size_t{16} << 20U);
+  const auto records =
+      server::http::read_otlp_logs(text_of(input.rest()), encoding, std::nullopt, memory.meter);
   if (!records) {
     CHECK(!server::http::otlp_failure(encoding, records.error()).empty());
     return;
   }
+  CHECK(memory.covers(*records));
   for (const auto& sent : records->records) {
     CHECK(server::check_new_stream_name(sent.stream));
     for (const Field& field : sent.record.fields) CHECK(field.name != kLevelHeader);

@@ -5,10 +5,13 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <map>
+#include <memory>
 #include <utility>
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
 #include "net/wire/server_session.h"
@@ -27,7 +30,7 @@ net::ServerSession::Options small_bounds() {
   options.outstanding_bytes_max = std::size_t{32} << 10;
   options.output_bytes_max = std::size_t{16} << 10;
   options.output_bytes_hard_max = std::size_t{64} << 10;
-  options.memory_max = std::size_t{96} << 10;
+  options.budgets.memory = net::Budget({.name = "memory", .units = std::size_t{96} << 10});
   return options;
 }
 
@@ -87,8 +90,9 @@ class Play {
       CHECK(incoming->request.id() != 0);
       CHECK(std::ranges::find(taken_, incoming->request.id()) == taken_.end());
       taken_.push_back(incoming->request.id());
+      memory_[taken_.back()] = std::move(incoming->memory);
     }
-    CHECK(taken_.size() <= small_bounds().outstanding_max);
+    CHECK(taken_.size() <= options_.outstanding_max);
   }
 
   void hello() {
@@ -111,7 +115,8 @@ class Play {
     std::erase(taken_, id);
     wire::Response response;
     response.mutable_stat();
-    session_.reply(id, std::move(response), {Payload(std::vector<std::byte>(payload_bytes))});
+    session_.reply(id, std::move(response), {Payload(std::vector<std::byte>(payload_bytes))},
+                   std::move(memory_[id]));
     // Else the next read comes while requests wait.
     if (payload_bytes % 2 == 0) take_requests();
   }
@@ -132,8 +137,8 @@ class Play {
 
   Input script_;
   const net::ServerSession::Options options_ = small_bounds();
-  net::MemoryBudget budget_{options_.memory_max};
-  net::ServerSession session_{options_, budget_};
+  net::ServerSession session_{options_, [] {}};
+  std::map<std::uint64_t, std::shared_ptr<net::Grant>> memory_;
   std::vector<std::uint64_t> taken_;
   net::Moment now_ = 0;
   bool over_ = false;

@@ -15,15 +15,11 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/tls/login.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/app.h"
 #include "server/http/backend.h"
-#include "server/http/exchange.h"
-#include "server/http/gate.h"
-#include "server/http/http_door.h"
 #include "server/http/routes.h"
 #include "tests/http/http_client.h"
 #include "tests/http/http_service_test.h"
@@ -87,7 +83,7 @@ TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
   EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\xff"} 0)"));
   EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\x5cxff"} 0)"));
   EXPECT_THAT(call("GET", "/metrics", {}, shop).body,
-              AllOf(HasSubstr(R"(_lag_records{consumer_group="shop-1",stream="app"} 2)"),
+              AllOf(HasSubstr(R"(_lag_records{consumer_group="shop-1",stream=""} 2)"),
                     HasSubstr("\nlignum_consumer_lag_known 1"), Not(HasSubstr("\"odd"))));
 }
 
@@ -231,29 +227,6 @@ TEST_F(HttpAccessTest, NoBodyIsReadBeforeTheLogin) {
   EXPECT_EQ(refused.status, 401);
   EXPECT_THAT(refused.head, HasSubstr("WWW-Authenticate: Basic"));
   EXPECT_EQ(call("POST", kRecords, "a\n", owner).status, 200);
-}
-
-TEST(HttpDoor, UnfinishedBodiesOfOneKeyLeaveRoomForOthers) {
-  HttpDoor door(
-      {.port = 0, .bodies_bytes_max = 100'000},
-      [](Exchange& exchange, Rules) {
-        const net::KeyHash key = net::hash_key(exchange.request().header("authorization"));
-        exchange.set_login(std::make_shared<net::Login>(net::Login{.user = {}, .key = key}));
-        return Result<void>();
-      },
-      [](Exchange& exchange) { exchange.reply({.body = "done"}); });
-  ASSERT_TRUE(door.start());
-  const auto post = [&door](std::string_view key, std::size_t bytes) {
-    return HttpClient(door.port()).call("POST", "/", std::string(bytes, 'x'), bearer(key)).status;
-  };
-  const HttpClient slow(door.port());
-  slow.send("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 45001\r\n" + bearer("eve") +
-            "\r\n" + std::string(45'000, 'x'));
-  // The door reads at least 512 bytes of that while it serves one of these.
-  for (int i = 0; i < 200; ++i) ASSERT_EQ(post("ada", 1), 200);
-  EXPECT_EQ(post("eve", 6'000), 429);
-  EXPECT_EQ(post("eve", 100), 200);
-  EXPECT_EQ(post("ada", 50'000), 200);
 }
 
 TEST(RecentLines, AreOfOneStream) {

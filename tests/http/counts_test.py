@@ -32,6 +32,8 @@ class Counts(unittest.TestCase):
     def setUpClass(cls):
         folder = tempfile.TemporaryDirectory()
         cls.addClassCleanup(folder.cleanup)
+        # No answer may depend on the zone of the node.
+        os.environ["TZ"] = "JST-9"
         cls.node = Node(PROGRAMS, pathlib.Path(folder.name))
         cls.addClassCleanup(cls.node.stop)
 
@@ -50,6 +52,18 @@ class Counts(unittest.TestCase):
 
     def http(self, stream, parameters):
         return objects(self.node.request(f"/v1/streams/{stream}/counts?{parameters}"))
+
+    def test_counting_by_a_missing_field_says_what_to_write_instead(self):
+        self.fill("hints", ['{"host":"web1","pid":7}', "user=ada"])
+        for by, advice in [("day", "'day'; to count by time, give a duration: --by 1d"),
+                           ("host,hours", "'hours'; to count by time, give a duration: --by 1h"),
+                           ("stream", "'stream'; to compare streams, count each stream separately"),
+                           ("severity", "'severity'; to count by level, use --by level"),
+                           ("hots", "'hots'; did you mean 'host'?"),
+                           ("colour", "'colour'; they have: host, pid, user")]:
+            self.assertIn(f"no record has a field {advice}\n", self.logctl("count", "hints", "--by", by).stderr)
+        self.assertIn("none of the counted records has the field 'host'",
+                      self.logctl("count", "hints", "user=ada", "--by", "host").stderr)
 
     def test_a_late_value_among_many_is_first_and_exact(self):
         self.fill("many", [f"ip=10.{i}" for i in range(20_000)] + ["ip=late"] * 50)
@@ -95,6 +109,21 @@ class Counts(unittest.TestCase):
         self.assertRegex(self.logctl("count", "days", "--by", "1w", zone="Europe/Berlin").stdout,
                          r"^Oct 20 00:00:00  49 .*\nOct 27 00:00:00  24 ")
 
+    def test_since_finds_records_whose_clock_was_far_ahead(self):
+        now = datetime.datetime.now(datetime.timezone.utc).replace(tzinfo=None, microsecond=0).isoformat()
+        self.fill("ahead", [json.dumps({"time": stamp(now, hours * 3600), "n": hours}) for hours in (9, 0, 14, 4)])
+        since = stamp(now, 5 * 3600)
+        for restart in (False, True):
+            if restart:
+                self.node.stop()
+                self.node.start("0")
+            for flags, wanted in (((), [9, 14]), (("--reverse",), [14, 9])):
+                lines = self.logctl("read", "ahead", "--since", since, "-o", "raw", *flags).stdout
+                self.assertEqual([row["n"] for row in objects(lines)], wanted, flags)
+            self.assertEqual(self.rows("ahead", "--since", since), [{"records": 2}])
+            for flags in ("", "&reverse=true"):
+                self.assertEqual(self.node.request(f"/v1/streams/ahead/records?since={since}{flags}").count("time\\"), 2)
+
     def test_logfmt_and_json_are_counted_together(self):
         self.fill("mixed", ["status=200 ms=12", 'ERROR msg="失败 status=1" status=503 ms=3000',
                             '{"status":503,"ms":1000}', "status=big ms=9007199254740993"])
@@ -113,6 +142,36 @@ class Counts(unittest.TestCase):
         self.assertEqual(self.rows("scripts", "订单\u3000失败"), [{"records": 1}])
         self.assertEqual(self.rows("scripts", "-g", "straß", "--query", "ошибка"), [{"records": 1}])
 
+    def test_a_start_outside_the_shard_is_reported_in_every_order(self):
+        self.fill("trimmed", "abcdef")
+        for end in [4, 6]:
+            self.logctl("streams", "trim", "trimmed/0", "--before", str(end), "--yes")
+            for order in [[], ["-r"], ["-r", "-g", "z"], ["--order", "event-time"]]:
+                self.assertIn(f"2 to {end - 1} are gone",
+                              self.logctl("read", "trimmed/0", "--from", "2", *order, fails=True).stderr)
+                self.assertIn("above its end", self.logctl("read", "trimmed/0", "--from", "7", *order, fails=True).stderr)
+            for order in ["", "&reverse=true", "&order=event-time"]:
+                lines = objects(self.node.request(f"/v1/streams/trimmed/records?shard=0&from=2{order}"))
+                self.assertEqual([line["gap"] for line in lines if "gap" in line],
+                                 [{"stream": "trimmed", "shard": 0, "from": 2, "to": end, "reason": "trimmed"}])
+        self.assertEqual(self.node.request("/v1/streams/trimmed/records"), "")
+
+    def test_http_reads_times_in_utc_or_the_given_zone(self):
+        self.fill("zones", ["2025-03-01T20:00:00Z tick"])
+        for parameters, records in [("since=2025-03-02", 0), ("since=2025-03-02&tz=Asia/Tokyo", 1)]:
+            self.assertEqual(self.http("zones", parameters), [{"records": records}])
+            self.assertEqual(len(objects(self.node.request(f"/v1/streams/zones/records?{parameters}"))), records)
+
+    def test_until_applies_in_the_future_and_before_1970(self):
+        self.logctl("streams", "create", "years")
+        times = ["2024-03-01T00:00:00Z", "2025-03-01T00:00:00Z", "2200-03-01T00:00:00Z"]
+        self.logctl("append", "years", "--records", text="\n".join(json.dumps({"msg": at, "event_time": at}) for at in times))
+        for until, records in [("2199-01-01", 2), ("now", 3), ("1969-12-31T23:59:59.5Z", 0)]:
+            self.assertEqual(self.rows("years", "--until", until), [{"records": records}])
+            self.assertEqual(len(self.logctl("read", "years", "--until", until).stdout.splitlines()), records)
+        table = self.logctl("count", "years", "--by", "1d").stdout
+        self.assertEqual([line[:11] for line in table.splitlines()], ["2024 Mar 01", "2025 Mar 01", "2200 Mar 01"])
+
     def test_requests_beyond_a_limit_are_refused(self):
         self.fill("small", [" ".join(f"name{i}=1" for i in range(21))])
         for words, message in [(["count", "small", "--by", "a,b,c"], "two fields at most"),
@@ -120,9 +179,10 @@ class Counts(unittest.TestCase):
                                (["tail", "small", "-n", "1000001"], "at most the last"),
                                (["read", "small", "-C", "10001"], "-C")]:
             self.assertIn(message, self.logctl(*words, fails=True).stderr)
-        for parameters in ["tz=Mars/Olympus", "tz=/etc/localtime", "shard=4294967296"]:
+        for parameters in ["counts?tz=Mars/Olympus", "counts?tz=/etc/localtime", "counts?shard=4294967296",
+                           "counts?step=1500us", "records?reverse=true&cursor=true"]:
             with self.assertRaises(urllib.error.HTTPError) as refused:
-                self.http("small", parameters)
+                self.node.request(f"/v1/streams/small/{parameters}")
             self.assertEqual(refused.exception.code, 400)
             refused.exception.close()
         self.assertIn(", ...", self.logctl("count", "small", "colour>1").stderr)

@@ -38,13 +38,24 @@ def expect(what, found, wanted):
         sys.exit(f"{what}: {found!r}, but expected {wanted!r}")
 
 
+def gaps_in(lines):
+    return [(line["gap"]["from"], line["gap"]["to"]) for line in lines if "gap" in line]
+
+
+def logctl(node, *words):
+    return subprocess.run([node.programs / "logctl", "-e", node.endpoint, *words], capture_output=True, check=False)
+
+
 def check(node, stream, lost):
     for reverse in ("false", "true", "false&order=event-time", "true&order=event-time"):
         text = node.request(f"/v1/streams/{stream}/records?reverse={reverse}")
         lines = list(map(json.loads, text.splitlines()))
-        gaps = {(line["gap"]["from"], line["gap"]["to"]) for line in lines if "gap" in line}
-        expect(f"gaps of {stream}, reverse={reverse}", gaps, {(lost, lost + 1)})
+        expect(f"gaps of {stream}, reverse={reverse}", gaps_in(lines), [(lost, lost + 1)])
         expect("records", sum("offset" in line for line in lines), RECORDS - 1)
+    # No readable record matches.
+    for start in ("last=3", "reverse=true", "reverse=true&since=1h"):
+        text = node.request(f"/v1/streams/{stream}/records?query=~nowhere&{start}")
+        expect(f"gaps of {stream}, {start}", gaps_in(map(json.loads, text.splitlines())), [(lost, lost + 1)])
     sentence = f"offsets {lost} to {lost} of {stream}/0 cannot be read"
     # The nodes count the lines of the last query themselves.
     for query in (f'{{stream="{stream}"}}', f'bytes_over_time({{stream="{stream}"}}[1m])',
@@ -67,9 +78,8 @@ def check(node, stream, lost):
         sys.exit("a count without the damaged record: " + node.request(counts))
     except urllib.error.HTTPError as error:
         expect("count", sentence in error.read().decode(), True)
-    backwards = subprocess.run([node.programs / "logctl", "-e", node.endpoint, "read", stream, "-r"],
-                               capture_output=True, check=False)
-    expect(f"exit code of 'read {stream} -r'", backwards.returncode, 7)
+    for words in (["read", "-r"], ["read", "-r", "-g", "nowhere"], ["tail", "-g", "nowhere"]):
+        expect(f"exit code of {words} {stream}", logctl(node, *words, stream).returncode, 7)
 
 
 def main():
@@ -93,6 +103,9 @@ def main():
             node.start("0")
             check(node, "last", RECORDS - 1)
             check(node, "middle", 40)
+            expect("a gap before the last records", logctl(node, "tail", "middle", "-n", "259").returncode, 0)
+            expect("a gap before the range",
+                   node.request("/v1/streams/middle/records?reverse=true&shard=0&from=41&query=~nowhere"), "")
         finally:
             node.stop()
 

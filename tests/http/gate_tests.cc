@@ -7,15 +7,19 @@
 
 #include <array>
 #include <atomic>
+#include <chrono>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
 #include "net/tls/login.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
 #include "server/http/exchange.h"
+#include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/router.h"
@@ -33,9 +37,11 @@ constexpr std::string_view kOldKey = "basic YWRhOm90aGVy";
 
 class GateTest : public ::testing::Test {
  protected:
-  GateTest() { router.note_users_known(); }
+  GateTest() { router.note_users_known(0); }
   void add_ada() {
-    User ada{.name = "ada", .rules = {{.right = Right::kWrite, .names = "*"}}};
+    User ada{
+        .name = "ada",
+        .rules = {{.right = Right::kWrite, .names = "*"}, {.right = Right::kRead, .names = "*"}}};
     ada.keys.push_back({.number = 1, .hash = net::hash_key("secret")});
     router.set_users(std::make_shared<const AccessTable>(AccessTable{{"ada", ada}}));
   }
@@ -46,8 +52,7 @@ class GateTest : public ::testing::Test {
     if (!authorization.empty()) request.headers.emplace_back("authorization", authorization);
     if (!header.empty()) request.headers.emplace_back(header, value);
     Exchange exchange(-1, std::move(request), {.caller = {.local = true}}, stopping);
-    const Result<void> admitted =
-        gate.admit(exchange, right_for(exchange.request()), Rules::kKnown);
+    const Result<void> admitted = gate.admit(exchange, right_for(exchange.request()));
     user = gate.user_of(exchange.caller());
     return admitted;
   }
@@ -111,6 +116,24 @@ TEST_F(GateTest, WhereOtherMachinesConnectNobodyIsLetInWithoutUsers) {
   EXPECT_FALSE(admit(routes()[1], ""));
   node.access.insecure = true;
   EXPECT_TRUE(admit(routes()[1], "", "via"));
+}
+
+TEST(Readiness, FailsWhenTheStateIsTenSecondsOld) {
+  using Detail = Readiness::Detail;
+  const auto asked = Readiness::Clock::now();
+  Readiness readiness;
+  EXPECT_EQ(readiness.report(Detail::kNone, asked).status, 503U);
+  wire::RoutingReply routing;
+  routing.set_meta_leader("node:7400");
+  wire::StatReply stat;
+  stat.add_groups();
+  readiness.update(routing, stat, asked);
+  EXPECT_EQ(readiness.report(Detail::kAll, asked + std::chrono::seconds(9)).body,
+            "group 0: ok\nready\n");
+  EXPECT_EQ(readiness.report(Detail::kNone, asked + std::chrono::seconds(10)).status, 503U);
+  readiness.update({}, stat, asked);
+  EXPECT_EQ(readiness.report(Detail::kFailures, asked).body, "group 0: has no leader\nnot ready\n");
+  EXPECT_EQ(readiness.report(Detail::kNone, asked).body, "not ready\n");
 }
 
 }  // namespace

@@ -21,6 +21,7 @@
 #include "server/http/formats/logql_metric.h"
 #include "server/http/formats/logql_samples.h"
 #include "server/http/formats/loki_replies.h"
+#include "tests/http/limited_memory.h"
 
 namespace lignum::server::http {
 namespace {
@@ -221,17 +222,21 @@ TEST_F(LogqlMetric, AQueryBeyondALimitIsRefusedNotTruncated) {
   }
 
   // Series, points and the numbers of a quantile each count as memory.
-  limits_ = {.memory_bytes_max = std::size_t{1} << 20};
+  const auto limited_answer = [this](std::string_view logql) {
+    LimitedMemory memory(std::size_t{1} << 20);
+    limits_ = {.memory = &memory.meter};
+    return answer(logql);
+  };
   sent_.clear();
   for (int i = 0; i < 40'000; ++i) {
     sent_.push_back(
         {.time = 1000, .host = std::to_string(i % 500), .text = fmt::format("n={}", i)});
   }
-  EXPECT_EQ(answer("count(sum by (host) (rate({}[1s])))"), "{} 500@1");
+  EXPECT_EQ(limited_answer("count(sum by (host) (rate({}[1s])))"), "{} 500@1");
   for (const std::string_view logql :
        {"sum by (n) (rate({} | logfmt [1s]))", "sum by (host) (rate({}[1h]))",
         "quantile_over_time(0.5, {} | logfmt | unwrap n [1s]) by ()"}) {
-    EXPECT_THAT(answer(logql), HasSubstr("needs more than 1 MiB")) << logql;
+    EXPECT_THAT(limited_answer(logql), HasSubstr("limits.memory")) << logql;
   }
 }
 

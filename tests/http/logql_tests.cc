@@ -447,6 +447,9 @@ TEST(Logql, RefusesTheRestByName) {
            {"count_over_time({}[101y])", "from 1ms to 100y"},
            {"count_over_time({}[1m][1m])", "')'"},
            {"count_over_time({}[1m] offset 5)", "offset 1h"},
+           {"sum(count_over_time({}[1h]) offset 1h)", "directly follows the range"},
+           {"rate({}[1h] |= `a` offset 1h)", "directly follows the range"},
+           {"rate({}[1h]) offset 1h", "directly follows the range"},
            {"count_over_time({} | unwrap a [1m])", "takes no '| unwrap"},
            {"sum_over_time({}[1m])", "needs '| unwrap"},
            {"sum_over_time({} | unwrap a | json [1m])", "only label filters"},
@@ -470,6 +473,9 @@ TEST(Logql, RefusesTheRestByName) {
     EXPECT_TRUE(query.error().message().contains(reason))
         << logql << ": " << query.error().message();
   }
+}
+
+TEST(Logql, SaysWhereAnErrorIs) {
   EXPECT_EQ(read_logql("{} | duration > 10q").error().message(),
             "LogQL, at the end: a text in quotes, a number, a duration or a size comes here");
 }

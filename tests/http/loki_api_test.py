@@ -83,6 +83,18 @@ def check_order_of_loki_lines(node, loki):
         expect("order in a stream", times, sorted(times, reverse=True))
 
 
+def check_order_warns_of_a_limit_among_equal_timestamps(node, loki):
+    loki.push({"app": "ties"}, [(T0 + at, f"line {n}") for n, at in enumerate([1, 2, 2, 2, 3])])
+    for direction in "forward", "backward":
+        for limit in range(1, 7):
+            reply = loki.get("query_range", query='{app="ties"}', direction=direction, limit=limit, **HOUR)
+            expect("lines", len(lines_of(reply["data"]["result"])), min(limit, 5))
+            expect(f"warnings with limit={limit}",
+                   [f"start={T0 + 2}, end={T0 + 3}" in text for text in reply.get("warnings", [])],
+                   [True] if limit in (2, 3) else [])
+    expect("the advice", len(loki.lines('{app="ties"}', start=T0 + 2, end=T0 + 3)), 3)
+
+
 def check_order_of_records_without_nanoseconds(node, loki):
     records = [{"time": T0 // MS, "msg": f"line {n}"} for n in range(250)]
     node.request("/v1/streams/native/records", json.dumps(records).encode(), {"Content-Type": "application/json"})
@@ -237,6 +249,22 @@ def check_index(node, loki):
     expect("values", loki.get("detected_field/a/values", query=both, **HOUR, step="10s"), {"values": ["1", "2"]})
 
 
+def check_parameters_find_each_pushed_level(node, loki):
+    levels = ["Warning", "Information", "SEVERE", "D", "verbose", "dpanic", "NOTICE+2", "audit", "30", "50", ""]
+    for level in levels:
+        loki.push({"app": "levels", "level": level}, [(T0, f"at '{level}'")])
+    wanted = {f'level="{level}"': {level} for level in levels}
+    wanted |= {'level=~"SEVERE|Warning|audit"': {"SEVERE", "Warning", "audit"}, 'level=~"(?i)(severe|d)"': {"SEVERE", "D"},
+               'level=~"Inf.*|.0"': {"Information", "30", "50"}, 'level=~".+"': set(levels) - {""}}
+    wanted |= {matcher.replace("=~", "!~").replace("=", "!="): set(levels) - found for matcher, found in wanted.items()}
+    queries = {'{app="levels"} | level >= 40 | __error__=""': {"50"}}
+    for matcher, found in wanted.items():
+        # The nodes apply the first matcher, the pipeline the second.
+        queries |= {f'{{app="levels", {matcher}}}': found, f'{{app="levels"}} | decolorize | {matcher}': found}
+    for query, found in queries.items():
+        expect(query, {line[4:-1] for _, line in loki.lines(query, **HOUR)}, found)
+
+
 def check_tenants(node, loki):
     def tenant(name):
         return Loki(node, {"X-Scope-OrgID": name})
@@ -248,6 +276,9 @@ def check_tenants(node, loki):
     tenant("fake").push({"app": "multi"}, [(at, "of fake")])
     loki.push({"app": "multi"}, [(at, '{"__tenant_id__":"a"}')])
     tenant("b").push({"app": "multi-b", "__tenant_id__": "a"}, [(at, "claims a")])
+    for label in ("__tenant_id__", "__tenant.id__"):
+        tenant("fake").push({"app": "claims", label: "a"}, [(at, "claims a")])
+    expect("claims without a tenant", [len(tenant(name).lines('{app="claims"}')) for name in ("a", "fake")], [0, 2])
     for name in names:
         expect(f"lines of {name}", tenant(name).lines('{app="multi"}'), [(at, f"of {name}")])
     expect("two tenants", len(tenant("a|b").lines('{app="multi"}')), 2)
@@ -374,14 +405,14 @@ def check_limits_of_memory(node, loki):
     push("b", range(100, 150), MS)
     done = logctl(node, "read", "large", "--order", "event-time", "-o", "cat")
     expect(done.stderr, (done.returncode != 0, "64MiB" in done.stderr, "append order" in done.stderr), (True, True, True))
-    expect("one millisecond", loki.refusal(lambda: loki.lines('{stream="large"}', direction="forward", **HOUR), "64MiB"), 413)
+    expect("one millisecond", loki.refusal(lambda: loki.lines('{stream="large"}', direction="forward", **HOUR), "one millisecond"), 413)
     expect("fewer of them", [line for _, line in loki.lines('{stream="large"}', direction="forward", limit=2, **HOUR)], ["0", "1"])
     done = logctl(node, "read", "large", "group=b", "--order", "event-time", "-r", "-o", "cat")
     expect("several passes", done.stdout.split(), [str(n) for n in range(149, 49, -1)])
-    reply = warned(loki.get("query_range", query='{group="b"}', **HOUR), "cut after 96 lines")
-    expect("the newest lines", [line for _, line in lines_of(reply["data"]["result"])], [str(n) for n in range(54, 150)])
+    expect("too many lines", loki.refusal(lambda: loki.lines('{group="b"}', **HOUR), "limits.memory"), 413)
+    expect("the newest lines", sorted(int(line) for _, line in loki.lines('{group="b"}', limit=30, **HOUR)), list(range(120, 150)))
     later = {"query": '{stream="large"}', "start": T0 + MS, "end": HOUR["end"]}
-    warned(loki.get("label/blob/values", **later), "limited to 48 values")
+    expect("large values", len(loki.get("label/blob/values", **later)["data"]), 50)
     warned(loki.get("series", **later), "the label blob is left out")
 
 

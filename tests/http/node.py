@@ -11,7 +11,10 @@ import urllib.request
 class Node:
     """A logd with a new data directory, on free ports."""
 
-    def __init__(self, programs, folder, flags=()):
+    http_host = "127.0.0.1"
+
+    def __init__(self, programs, folder, flags=(), wrapper=()):
+        self.wrapper = wrapper
         self.flags = flags
         self.programs = pathlib.Path(programs)
         self.folder = folder
@@ -21,11 +24,11 @@ class Node:
         log = self.folder / "log"
         with log.open("wb") as output:
             self.process = subprocess.Popen(
-                [self.programs / "logd", "--data", self.folder / "data",
-                 "--listen", "127.0.0.1:0", "--http", f"127.0.0.1:{port}", *self.flags],
+                [*self.wrapper, self.programs / "logd", "--data", self.folder / "data",
+                 "--listen", "127.0.0.1:0", "--http", f"{self.http_host}:{port}", *self.flags],
                 stdout=output, stderr=subprocess.STDOUT)
         deadline = time.monotonic() + 20
-        while not (ready := re.search(r"HTTP on 127\.0\.0\.1:(\d+)", log.read_text())):
+        while not (ready := re.search(r"HTTP on [\d.]+:(\d+)", log.read_text())):
             if self.process.poll() is not None or time.monotonic() > deadline:
                 self.process.kill()
                 sys.exit(f"logd did not start:\n{log.read_text()}")

@@ -15,6 +15,7 @@
 #include "server/http/formats/sent_record.h"
 #include "storage/format/level.h"
 #include "tests/http/bodies.h"
+#include "tests/http/limited_memory.h"
 #include "tests/http/sdk_bodies.h"
 
 namespace lignum::server::http {
@@ -218,8 +219,9 @@ TEST(OtlpLogs, TakesTheNamesOf2021) {
 TEST(OtlpLogs, LimitsTheMemoryOfTheRecords) {
   // Each of the small records has the large attribute of the resource.
   const std::string resource = field(1, pair("big", text_value(std::string(1 << 20, 'x'))));
+  LimitedMemory memory(std::size_t{32} << 20U);
   const auto records = read_otlp_logs(request(resource, "", std::vector<std::string>(1000)),
-                                      Encoding::kProtobuf, std::nullopt);
+                                      Encoding::kProtobuf, std::nullopt, memory.meter);
   ASSERT_FALSE(records);
   EXPECT_EQ(records.error().code(), Errc::kTooLarge);
 }
@@ -415,8 +417,9 @@ TEST(OtlpLogs, KeepsWhatItUnderstandsAndCountsTheRest) {
 
 TEST(OtlpLogs, LimitsTheMemoryOfJson) {
   std::string body = "{\"a\":[0";
-  while (body.size() < std::size_t{60} << 20U) body += ",0,0,0,0,0,0,0,0";
-  const auto records = read_otlp_logs(body + "]}", Encoding::kJson, std::nullopt);
+  while (body.size() < std::size_t{4} << 20U) body += ",0,0,0,0,0,0,0,0";
+  LimitedMemory memory(std::size_t{32} << 20U);
+  const auto records = read_otlp_logs(body + "]}", Encoding::kJson, std::nullopt, memory.meter);
   ASSERT_FALSE(records);
   EXPECT_EQ(records.error().code(), Errc::kTooLarge);
 }

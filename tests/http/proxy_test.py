@@ -10,8 +10,10 @@ import shutil
 import socket
 import subprocess
 import unittest
+import unittest.mock
 
 from http_case import HttpCase, code_blocks, main, wait_until
+from node import Node
 
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
 PROXIED = {"Host": "logs.example.com", "X-Forwarded-For": "192.0.2.7", "X-Forwarded-Proto": "https"}
@@ -92,6 +94,36 @@ class Insecure(HttpCase):
     def test_unknown_host_name_needs_a_login(self):
         self.assertEqual(self.call("/v1/streams", headers=PROXIED).status, 403)
         self.assertEqual(self.call("/v1/streams", headers=PROXIED, key=self.admin).status, 200)
+
+
+class InsecureOnAllAddresses(HttpCase):
+    """As in docs/operating/compose.yaml, where only the published port is on loopback."""
+
+    has_users = False
+
+    @classmethod
+    def flags(cls):
+        return ["--insecure", "--tls-names", "logd.logging.svc"]
+
+    @classmethod
+    def setUpClass(cls):
+        with unittest.mock.patch.object(Node, "http_host", "0.0.0.0"):
+            super().setUpClass()
+
+    def test_rebinding_page_can_neither_read_nor_write(self):
+        page = {"Host": "evil.example:7402", "Origin": "http://evil.example:7402", "Sec-Fetch-Site": "same-origin"}
+        for path, body in (RECORDS, b"line"), (RECORDS, None), ("/metrics", None), ("/loki/api/v1/labels", None):
+            for key in None, "lgn_" + "x" * 43:
+                self.assertIn(self.call(path, body, page, key).status, (401, 403), path)
+        self.assertEqual(self.call("/livez", headers=page).status, 200)
+
+    def test_page_of_another_site_cannot_write(self):
+        for headers in {"Origin": "http://evil.example"}, {"Sec-Fetch-Site": "cross-site"}:
+            self.assertEqual(self.call(RECORDS, b"line", headers).status, 403, headers)
+
+    def test_names_of_the_node_are_served(self):
+        for host in "localhost:7402", "192.0.2.7:7402", socket.gethostname(), "logd.logging.svc":
+            self.assertEqual(self.call("/v1/streams", headers={"Host": host}).status, 200, host)
 
 
 if __name__ == "__main__":

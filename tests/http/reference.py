@@ -28,7 +28,7 @@ WORDS = ("timeout time Timeout refused REFUSED retry_2 88412 7f3a91c2 10.0.0.7 w
          "οδος ΟΔΟΣ σφάλμα "
          "订单 支付 支付失败 ユーザー ログイン 사용자 로그인 "
          "خطأ اتصال").split()
-SEPARATORS = [" "] * 6 + ["", "", "，", "-", "_", "/", "\u00a0", " — "]
+SEPARATORS = [" "] * 6 + ["", "", "，", "-", "_", "/", "\u00a0", " — ", "\n", "\t", "\\"]
 
 
 @dataclasses.dataclass
@@ -40,6 +40,14 @@ class Record:
     fields: dict
     form: str = "text"  # Or "json" or "logfmt".
     members: dict = dataclasses.field(default_factory=dict)  # The fields within the message.
+    note: str = ""  # The member "note" of a message in JSON or logfmt, without its escapes.
+
+    def texts(self):
+        """What a word without a field name is looked for in."""
+        return [*self.message_texts(), *self.fields.values()]
+
+    def message_texts(self):
+        return [self.message, self.note, *map(str, self.members.values())]
 
     def values(self, name):
         return [str(source[name]) for source in (self.fields, self.members) if name in source]
@@ -63,11 +71,13 @@ def application_record(rng, stream, ms):
     if record.form == "text":
         record.fields |= {name: str(value) for name, value in members.items()}
         return record
-    record.members = members
+    record.members, record.note = members, text
+    escapes = rng.random() < 0.5
     if record.form == "json":
-        record.message = json.dumps({"note": text} | members, ensure_ascii=False)
+        record.message = json.dumps({"note": text} | members, ensure_ascii=escapes)
     else:
-        record.message = " ".join([f'note="{text}"'] + [f"{k}={v}" for k, v in members.items()])
+        pairs = {"note": json.dumps(text, ensure_ascii=escapes)} | members
+        record.message = " ".join(f"{name}={value}" for name, value in pairs.items())
     return record
 
 
@@ -97,7 +107,7 @@ def normalize(text, fold):
 
 
 def is_word_character(character):
-    if unicodedata.name(character).startswith(("CJK", "HIRAGANA", "KATAKANA", "HANGUL")):
+    if unicodedata.name(character, "").startswith(("CJK", "HIRAGANA", "KATAKANA", "HANGUL")):
         return False
     return character == "_" or character.isalnum()
 
@@ -147,7 +157,10 @@ class Reference:
         return Query(text, self.known[text])
 
     def anywhere(self, text, matches):
-        return self.where(text, lambda r: matches(r.message) or any(map(matches, r.fields.values())))
+        return self.where(text, lambda r: any(map(matches, r.texts())))
+
+    def as_stored(self, text, matches):
+        return self.where(text, lambda r: any(map(matches, [r.message, *r.fields.values()])))
 
     def in_field(self, text, name, matches):
         return self.where(text, lambda r: any(map(matches, r.values(name))))
@@ -157,7 +170,7 @@ class Reference:
 
     def word(self):
         word = self.rng.choice(WORDS)
-        kind = self.rng.randrange(8)
+        kind = self.rng.randrange(9)
         if kind == 0:
             return self.anywhere(f"{word[:2]}*", text_matcher(word[:2], whole_end=False))
         if kind == 1:
@@ -168,10 +181,13 @@ class Reference:
         if kind == 3:
             pattern = self.rng.choice([r"time.?out", r"[0-9]{5}", r"^refused", r"сбой|订单", r"ОШИБ.А"])
             flags = re.IGNORECASE if pattern == pattern.lower() else 0
-            return self.anywhere(f'~"{pattern}"', re.compile(pattern, flags).search)
+            return self.as_stored(f'~"{pattern}"', re.compile(pattern, flags).search)
         if kind == 4:
             matches = text_matcher(word)
-            return self.where(f"msg:{word}", lambda r: matches(r.message))
+            return self.where(f"msg:{word}", lambda r: any(map(matches, r.message_texts())))
+        if kind == 5:
+            matches = text_matcher(word)
+            return self.where(f"note:{word}", lambda r: matches(r.note))
         return self.anywhere(word, text_matcher(word))
 
     def condition(self):

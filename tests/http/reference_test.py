@@ -1,7 +1,7 @@
 """Compares logctl, HTTP and LogQL with a brute-force reference (reference.py) on random queries.
 
-The data has late records, 50,000 distinct values of one field, and words in five scripts. Part of
-it is in compressed, indexed segments and part of it is not.
+The data has late records, 50,000 distinct values of one field, and words in five scripts, with and
+without JSON escapes. Part of it is in compressed, indexed segments and part of it is not.
 
 usage: reference_test.py BIN_DIRECTORY [SEED]
 It runs 200 queries, or 2,000 with LIGNUM_PROOF=full.

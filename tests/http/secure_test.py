@@ -9,6 +9,7 @@ Without curl or Chromium, its part is left out.
 import pathlib
 import re
 import shutil
+import socket
 import ssl
 import subprocess
 import sys
@@ -59,6 +60,23 @@ def check_python(address, authority, login):
     expect(not isinstance(status_of(request, old), int), "TLS 1.1 is spoken")
 
 
+def check_cipher_suites(port, authority):
+    """Removes each TLS 1.2 suite that the node chooses from the offer, until it accepts none."""
+    accepted = []
+    while True:
+        context = ssl.create_default_context(cafile=authority)
+        context.maximum_version = ssl.TLSVersion.TLSv1_2
+        context.set_ciphers(":".join(["ALL:eNULL:@SECLEVEL=0", *(f"!{name}" for name in accepted)]))
+        try:
+            with socket.create_connection(("127.0.0.1", port), timeout=20) as connection:
+                with context.wrap_socket(connection, server_hostname="localhost") as secure:
+                    accepted.append(secure.cipher()[0])
+        except (ssl.SSLError, ConnectionError):
+            break
+    expect(sorted(accepted) == ["ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-ECDSA-AES256-GCM-SHA384",
+                                "ECDHE-ECDSA-CHACHA20-POLY1305"], f"port {port} accepts {accepted}")
+
+
 def check_curl(address, authority, user, key):
     def curl(*arguments):
         return subprocess.run(["curl", "-sS", "--max-time", "20", *arguments],
@@ -74,7 +92,8 @@ def check_curl(address, authority, user, key):
     expect('"records":300000' in told.stdout, f"a large body: {told.stdout}{told.stderr}")
     told = curl("--cacert", authority, "--user", f"{user}:{key}",
                 address + "/v1/streams/shop/records")
-    expect(told.stdout.count("\n") == 300002, f"a large reply has {told.stdout.count(chr(10))} lines")
+    expect(told.stdout.count("\n") == 300002,
+           f"a large reply has {told.stdout.count(chr(10))} lines: {told.stderr}")
     port = address.rpartition(":")[2]
     wrong = curl("--cacert", authority, "--resolve", f"evil.example:{port}:127.0.0.1",
                  f"https://evil.example:{port}/livez")
@@ -127,6 +146,8 @@ def main():
             pathlib.Path(authority).write_text(logctl("cluster", "certificate"))
             secure = node.address.replace("http://127.0.0.1", "https://localhost")
             check_python(secure, authority, f"Bearer {key}")
+            for port in node.port(), int(node.endpoint.rpartition(":")[2]):
+                check_cipher_suites(port, authority)
             if browser := shutil.which("chromium") or shutil.which("google-chrome"):
                 check_page(browser, node.address, "ada", key)
             if shutil.which("curl"):

@@ -13,9 +13,11 @@ lignum_test(kafka_node_tests
 
 find_program(PYTHON3 python3)
 if(PYTHON3 AND TARGET logd AND TARGET logctl)
-  add_test(NAME consumer_list COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/consumer_list_test.py
-    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(consumer_list PROPERTIES LABELS "server;e2e" TIMEOUT 120)
+  foreach(test consumer_list copy_topic)
+    add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(${test} PROPERTIES LABELS "server;e2e" TIMEOUT 120)
+  endforeach()
 endif()
 
 # Run by hand.

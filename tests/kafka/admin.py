@@ -35,15 +35,18 @@ def varint(number):
     return encoded + bytes([number])
 
 
-def batch_of(value=b"v", keys=(b"k",), ages_ms=None):
+def sized(data):
+    return varint(-1) if data is None else varint(len(data)) + data
+
+
+def batch_of(value=b"v", keys=(b"k",), ages_ms=None, headers=()):
     """A batch with one record for each key. `ages_ms` dates them back from now."""
     now = int(time.time() * 1000)
     ages_ms = ages_ms or [0] * len(keys)
     records = b""
     for index, (key, age) in enumerate(zip(keys, ages_ms)):
-        record = (b"\0" + varint(-age) + varint(index)
-                  + (varint(-1) if key is None else varint(len(key)) + key)
-                  + varint(len(value)) + value + b"\0")
+        record = (b"\0" + varint(-age) + varint(index) + sized(key) + sized(value)
+                  + varint(len(headers)) + b"".join(sized(name) + sized(data) for name, data in headers))
         records += varint(len(record)) + record
     checked = pack("hiqqqhii", 0, len(keys) - 1, now, now - min(ages_ms), -1, -1, -1,
                    len(keys)) + records
@@ -53,6 +56,20 @@ def batch_of(value=b"v", keys=(b"k",), ages_ms=None):
 def each(reply):
     """Iterates once for each element of the array that follows in the reply."""
     return range(reply.take("i")[0])
+
+
+def take_varint(reply):
+    number, shift = 0, 0
+    while True:
+        byte, = reply.read(1)
+        number, shift = number | (byte & 127) << shift, shift + 7
+        if byte < 128:
+            return number >> 1 ^ -(number & 1)
+
+
+def take_sized(reply):
+    size = take_varint(reply)
+    return None if size < 0 else reply.read(size)
 
 
 class Admin(Connection):
@@ -161,6 +178,24 @@ class Admin(Connection):
                          + pack("i", len(batch)) + batch)
         reply.skip_to_partitions()
         return reply.take("ih")[1]
+
+    def fetch(self, topic, partition):
+        """(timestamp, key, value, headers) of the records in the first MiB, which is not compressed."""
+        reply = self.ask(1, 4, pack("iiiib", -1, 0, 0, 1 << 20, 0) + one_partition(topic, partition)
+                         + pack("qi", 0, 1 << 20))
+        reply.take("i")
+        reply.skip_to_partitions()
+        error = reply.take("ihqqii")[1]
+        assert error == 0, f"Fetch of {topic}: error {error}"
+        records = []
+        while reply.tell() < len(reply.getbuffer()):
+            batch = reply.take("qiibIhiqqqhii")
+            for _ in range(batch[-1]):
+                _length, _attributes, delta, _offset = [take_varint(reply) for _ in range(4)]
+                key, value = take_sized(reply), take_sized(reply)
+                headers = [(take_sized(reply), take_sized(reply)) for _ in range(take_varint(reply))]
+                records.append((batch[7] + delta, key, value, headers))
+        return records
 
     def delete_records(self, topic, offset):
         reply = self.ask(21, 0, one_partition(topic, 0) + pack("qi", offset, 30000))

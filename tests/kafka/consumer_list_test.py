@@ -1,4 +1,4 @@
-"""`logctl consumers ls` says when its lags or its list are partial.
+"""`logctl consumers ls` and the metrics say when the lags or the list are partial.
 
 Usage: consumer_list_test.py DIRECTORY_OF_PROGRAMS
 """
@@ -10,6 +10,7 @@ import sys
 import tempfile
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "http"))
+from http_case import wait_until
 from node import Node
 
 NAMES = [f"group-{number:02}" for number in range(24)]
@@ -36,6 +37,17 @@ def check_shard_without_commit(node):
     assert [(each.get("committed"), each["next"]) for each in shards] == [(None, 3), (0, 0)], shards
 
 
+def check_metrics_of_shard_without_commit(node):
+    def has(*samples):
+        text = node.request("/metrics")
+        return all(f"lignum_consumer_lag_{sample}\n" in text for sample in samples)
+
+    first, second = (f'{{consumer_group="{name}",stream="orders"}}' for name in NAMES[:2])
+    logctl(node, "consumers", "seek", NAMES[0], "orders/0", "--from", "start")
+    wait_until(lambda: has(f"records{first} 3", f"partial{first} 0",
+                           f"records{second} 0", f"partial{second} 1", "known 0"), "a partial lag")
+
+
 def check_halted_group(node):
     node.stop()
     (node.folder / "data/groups/3/manifest").write_bytes(b"damaged" * 100)
@@ -53,6 +65,7 @@ def main():
         node = Node(sys.argv[1], pathlib.Path(folder))
         try:
             check_shard_without_commit(node)
+            check_metrics_of_shard_without_commit(node)
             check_halted_group(node)
         finally:
             node.stop()

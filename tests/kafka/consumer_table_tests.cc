@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 
@@ -116,6 +117,37 @@ TEST_F(ConsumerTableTest, ACommandAboveTheLimitOfAGroupChangesNothing) {
   EXPECT_FALSE(apply(encode_set_members(named("g"), std::string(kMax + 1, 'm'))));
   EXPECT_TRUE(*find(named("g")) == before);
   EXPECT_TRUE(apply(encode_commit_offsets(named("g"), offsets_of_size(kMax))));
+}
+
+TEST_F(ConsumerTableTest, ACreatorHoldsNoMoreThanRemainsFree) {
+  const CommittedOffsets large = offsets_of_size(ConsumerTable::kShardBytesMax / 8 - 300);
+  for (const char* name : {"a", "b", "c", "d"})
+    EXPECT_TRUE(apply(encode_commit_offsets(named(name), large, "eve")));
+  // A replica that has restarted must decide in the same way.
+  for (int life = 0; life < 2; ++life) {
+    EXPECT_FALSE(apply(encode_commit_offsets(named("e"), some, "eve")));
+    EXPECT_FALSE(apply(encode_set_members(named("a"), std::string(300, 'm'), "ben")));
+    EXPECT_TRUE(apply(encode_commit_offsets(named("a"), large, "eve")));
+    EXPECT_TRUE(apply(encode_commit_offsets(named("e", 1), large, "eve")));
+    restart();
+  }
+  EXPECT_TRUE(apply(encode_commit_offsets(named("bens"), large, "ben")));
+  // Commits that do not grow succeed above the share, too.
+  EXPECT_TRUE(apply(encode_commit_offsets(named("a"), large, "eve")));
+  for (const char* name : {"a", "b"}) apply(encode_forget_consumers(named(name), std::nullopt));
+  EXPECT_TRUE(apply(encode_commit_offsets(named("e"), large, "eve")));
+}
+
+TEST_F(ConsumerTableTest, TheFirstUserBecomesTheCreatorAndABackupKeepsIt) {
+  apply(encode_commit_offsets(named("g"), some));
+  apply(encode_set_members(named("g"), "members", "ben"));
+  apply(encode_commit_offsets(named("g"), some, "eve"));
+  ConsumerTable restored;
+  state.consumers().for_each([&](std::string_view key, std::string_view value) {
+    EXPECT_TRUE(restored.restore(key, ConsumerTable::without_members(value).value_or("")));
+  });
+  ASSERT_NE(restored.find(named("g")), nullptr);
+  EXPECT_EQ(restored.find(named("g"))->creator, "ben");
 }
 
 TEST_F(ConsumerTableTest, AFullShardTakesOnlyWhatDoesNotGrow) {

@@ -70,8 +70,10 @@ def fetch(topic, offset, wait_ms=500):
                  struct.pack('>iiqi', 1, 0, offset, 50 * MIB))
 
 
-def connect(port, receive_buffer=None):
+def connect(port, receive_buffer=None, source='127.0.0.2'):
+    """Without users, the source address is the account."""
     connection = socket.socket()
+    connection.bind((source, 0))
     if receive_buffer:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
     connection.settimeout(30)
@@ -88,7 +90,7 @@ def ask(connection, request):
 def polite(port, seconds):
     """Returns the sorted times of appending 100 KB and fetching them."""
     record, times = batch([b'p' * 100_000]), []
-    with connect(port) as connection:
+    with connect(port, source='127.0.0.1') as connection:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             begun = time.monotonic()
@@ -107,9 +109,10 @@ def send_and_stall(port, count, request, receive_buffer=None):
     for _ in range(count):
         connections.append(connect(port, receive_buffer))
         try:
+            connections[-1].settimeout(0.3)
             connections[-1].sendall(request)
         except OSError:
-            pass  # The node may hang up.
+            pass  # The node may stop reading, or hang up.
     return connections
 
 

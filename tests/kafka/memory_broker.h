@@ -63,6 +63,8 @@ class MemoryBroker final : net::RequestHandler {
         shared(std::make_shared<net::RpcSession::Shared>(
             options, static_cast<net::RequestHandler&>(*this))) {}
 
+  [[nodiscard]] std::size_t held() const { return shared->options.budgets.memory.usage().held; }
+
   const std::function<void(std::int64_t)> pass_time;
   const ServiceContext context;
   const std::shared_ptr<net::RpcSession::Shared> shared;
@@ -96,10 +98,10 @@ class MemoryBroker final : net::RequestHandler {
 // up to a minute pass.
 class MemoryClient final : public TestClient {
  public:
-  explicit MemoryClient(MemoryBroker& node)
+  explicit MemoryClient(MemoryBroker& node, std::string peer = "client:1")
       : node_(node),
         session_(node.broker, node.shared,
-                 {.peer = "client:1", .local = true, .encrypted = true, .closed = closed_},
+                 {.peer = std::move(peer), .local = true, .encrypted = true, .closed = closed_},
                  [this] { awake_ = true; }) {}
   ~MemoryClient() override {
     *closed_ = true;

@@ -15,6 +15,7 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/moves.pb.h"
+#include "net/wire/budget.h"
 #include "net/wire/moment.h"
 #include "net/wire/server_session.h"
 #include "raft/base/types.h"
@@ -36,13 +37,13 @@ namespace {
 
 class KafkaOrder : public ::testing::Test {
  protected:
-  static constexpr std::size_t kMemoryBytes = std::size_t{64} << 20;
+  static constexpr std::size_t kMemoryBytes = std::size_t{256} << 20;
 
   void SetUp() override {
     node.emplace(cell);
     ASSERT_TRUE(node->start());
     net::ServerSession::Options options;
-    options.memory_max = kMemoryBytes;
+    options.budgets.memory = net::Budget({.name = "memory", .units = kMemoryBytes});
     broker.emplace(*node, [this](std::int64_t us) { node->world.advance(us); }, options);
     client = connect();
     ASSERT_EQ(client->call(creation_of(kTopic, 1)).topics.at(0).error, Code::kNone);
@@ -128,8 +129,12 @@ TEST_F(KafkaOrder, ProducersThatWouldFillTheMemoryArePausedAndNotDropped) {
     producers.push_back(connect());
     for (int batch = 0; batch < 12; ++batch) producers.back()->send(record_of(1'000'000));
   }
-  EXPECT_LT(broker->shared->memory.held(), kMemoryBytes);
+  EXPECT_LE(broker->held(), kMemoryBytes / 2);
   node->world.hold_flushes(false);
+  // They share an account, so each must go on for the others to get their turn.
+  for (int round = 0; round < 12; ++round) {
+    for (const auto& producer : producers) producer->run();
+  }
   for (const auto& producer : producers) {
     std::int64_t last = -1;
     for (int batch = 0; batch < 12; ++batch) {
@@ -150,11 +155,33 @@ TEST_F(KafkaOrder, QueuedBatchesOfClosedConnectionsAreStoredButLimited) {
   }
   node->world.advance(200 * net::kMillisecond);
   const std::uint64_t before = queued();
-  client->send(record_of(10));
+  EXPECT_GT(broker->held(), before * 3'000'000);
+  client->send(produce_of(testing::make_batch(8, std::nullopt, std::string(1'000'000, 'x'))));
   EXPECT_EQ(queued(), before);
   node->world.hold_flushes(false);
   EXPECT_EQ(first_of(client->receive<Produce>()).base_offset, 40);
-  EXPECT_EQ(broker->broker.orphaned->held(), 0U);
+  EXPECT_EQ(broker->held(), 0U);
+}
+
+TEST_F(KafkaOrder, AnotherAccountDoesNotWaitForTheWholeQueue) {
+  node->world.hold_flushes(true);
+  for (int i = 0; i < 30; ++i) client->send(record_of(1'000'000));
+  MemoryClient other(*broker, "other:1");
+  other.send(record_of(10));
+  node->world.hold_flushes(false);
+  EXPECT_LT(first_of(other.receive<Produce>()).base_offset, 20);
+  std::int64_t last = -1;
+  for (int i = 0; i < 30; ++i) {
+    const std::int64_t offset = first_of(client->receive<Produce>()).base_offset;
+    ASSERT_GT(offset, std::exchange(last, offset));
+  }
+}
+
+TEST_F(KafkaOrder, SlowSenderDoesNotDelayAnotherAccount) {
+  MemoryClient slow(*broker, "other:1");
+  slow.write(encoded(std::int32_t{100} << 20, 0) + std::string(1000, '\0'));
+  EXPECT_GT(broker->held(), kMemoryBytes / 2);
+  EXPECT_EQ(first_of(client->call(record_of(1'000'000))).error, Code::kNone);
 }
 
 TEST_F(KafkaOrder, QueuedBatchTimesOutAndIsNotStored) {

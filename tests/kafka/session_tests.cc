@@ -14,6 +14,7 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "raft/base/types.h"
 #include "server/consumers/coordinator.h"
@@ -100,7 +101,7 @@ TEST_F(KafkaSessions, TheFirstRecordEndsAWaitAndFreesAllItsReads) {
 TEST_F(KafkaSessions, AClosedConnectionLeavesNothingBehind) {
   wait_for(1, connect()).reset();
   EXPECT_EQ(parked(), 0U);
-  EXPECT_EQ(broker->shared->memory.held(), 0U);
+  EXPECT_EQ(broker->held(), 0U);
 }
 
 TEST_F(KafkaSessions, AStoppingNodeEndsAWait) {
@@ -142,18 +143,11 @@ TEST_F(KafkaSessions, AClientThatTakesNoRepliesHoldsLittleAndIsDropped) {
   ASSERT_EQ(produce(5000), Code::kNone);
   const auto slow = connect();
   for (int i = 0; i < 500; ++i) slow->send(fetch_of({0}));
-  EXPECT_LT(broker->shared->memory.held(), std::size_t{1} << 20);
+  EXPECT_LT(broker->held(), std::size_t{1} << 20);
   slow->tick();
   node->world.advance(broker->shared->options.stall_deadline + net::kSecond);
   slow->tick();
   EXPECT_TRUE(slow->ended());
-}
-
-TEST_F(KafkaSessions, AnAnnouncedLengthTakesNoMemory) {
-  client->write(encoded(static_cast<std::int32_t>(KafkaSession::kProduceBytesMax), 0) +
-                std::string(100'000, '\0'));
-  EXPECT_FALSE(client->ended());
-  EXPECT_LT(broker->shared->memory.held(), std::size_t{2} << 20);
 }
 
 TEST_F(KafkaSessions, AForgottenProducerContinuesWithItsNextEpoch) {
@@ -449,7 +443,7 @@ TEST_F(KafkaRights, EveryRequestRefusesAStranger) {
   for (const auto& topic : stranger->call(Metadata()).topics) EXPECT_NE(topic.name, kTopic);
   EXPECT_EQ(committed(), 5);
   EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 0);
-  stranger->write(encoded(static_cast<std::int32_t>(KafkaSession::kStrangerBytesMax + 1), 0));
+  stranger->write(encoded(static_cast<std::int32_t>(net::kUnauthenticatedBytesMax + 1), 0));
   EXPECT_TRUE(stranger->ended());
 }
 

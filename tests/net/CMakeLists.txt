@@ -28,13 +28,13 @@ lignum_test(logger_tests SOURCES log_queue_tests.cc log_text_tests.cc logger_tes
 add_executable(logger_bench logger_bench.cc)
 target_link_libraries(logger_bench PRIVATE lignum_flags lignum_client fmt::fmt)
 
-lignum_test(bundle_tests SOURCES bundle_tests.cc
-  LIBRARIES lignum_backup lignum_formats LABELS unit)
+lignum_test(bundle_tests SOURCES backup_key_tests.cc bundle_tests.cc
+  LIBRARIES lignum_backup lignum_formats fmt::fmt LABELS unit)
 
 lignum_test(message_tests SOURCES message_tests.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
-lignum_test(query_tests SOURCES query_tests.cc
+lignum_test(query_tests SOURCES match_guard_tests.cc query_tests.cc
   LIBRARIES lignum_query lignum_formats LABELS unit)
 lignum_test(tally_tests SOURCES tally_tests.cc
   LIBRARIES lignum_reading lignum_query fmt::fmt LABELS unit)
@@ -42,7 +42,7 @@ lignum_test(tally_tests SOURCES tally_tests.cc
 lignum_test(raft_codec_tests SOURCES raft_codec_tests.cc
   LIBRARIES lignum_peer lignum_peer_schema lignum_formats LABELS unit)
 
-lignum_test(server_session_tests SOURCES server_session_tests.cc
+lignum_test(server_session_tests SOURCES budget_tests.cc server_session_tests.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
 # Sanitized libraries would need the sanitizer in the stranger's program as well.

@@ -156,6 +156,28 @@ TEST_F(QueryTest, LooksForTextInTheMessageAndInFields) {
   }
 }
 
+TEST_F(QueryTest, WordsAreFoundInEscapedStrings) {
+  check(R"({"note":"\u652f\u4ed8\u6210 \u041e\u0448\u0438\u0431\u043a\u0430 \ud83d\ude00"})",
+        {"支付", "ошибка", "Ошиб*", "\"成 ошибка\"", "😀", "msg:支付", "~шибк", "u652f",
+         "note:~\"支.成\""},
+        {"-支付", "шибка", "~\"支.成\""});
+  for (const std::string_view message :
+       {R"({"a":"line1\nrefused \"x\" http:\/\/shop\tid=7"})",
+        R"(5" disk a="line1\nrefused \"x\" http:\/\/shop\tid=7")",
+        R"(INFO {"a":"line1\nrefused \"x\" http:\/\/shop\tid=7 and the rest is cut o)"}) {
+    check(message, {"refused", "'refused \"x\"'", "http://shop", "id=7", "id: 7"}, {"efused"});
+  }
+  check(R"({"log":"{\"note\":\"\\u652f\\nrefused\"}"})", {"log:支", "支", "refused"}, {"付"});
+  check(R"({"log":"\u001b[31mrefused\u001b[0m"})", {"refused"}, {"~\"^refused\""});
+  set("request", {{.name = "body", .value = R"(["\u652f\u4ed8"])"}});
+  EXPECT_TRUE(matches("支付"));
+}
+
+TEST_F(QueryTest, BackslashesOfPathsAreNotEscapes) {
+  check(R"(C:\new\table "is locked")", {"new", "table"}, {"ew", "able"});
+  check(R"({"path":"C:\\new\\table"})", {"new", R"(C:\new\table)"}, {"ew", "able", "path:ew"});
+}
+
 // People paste what they see, and type what other tools take.
 TEST_F(QueryTest, FindsPastedText) {
   const auto finds = [&](std::string_view message, const std::vector<std::string_view>& texts) {

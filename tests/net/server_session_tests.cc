@@ -10,6 +10,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -17,8 +18,11 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
+#include "net/wire/login_slots.h"
 #include "net/wire/message.h"
 #include "net/wire/moment.h"
+#include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
@@ -46,7 +50,10 @@ wire::Request stat(std::uint64_t id) {
 
 class ServerSessionTest : public testing::Test {
  protected:
-  explicit ServerSessionTest(std::size_t memory = std::size_t{1} << 30) : budget_(memory) {}
+  explicit ServerSessionTest(std::size_t memory = std::size_t{1} << 30) {
+    options_.budgets.memory = Budget({.name = "memory", .units = memory});
+    options_.budgets.internal_memory = Budget({.name = "internal memory", .units = memory});
+  }
 
   struct Told {
     wire::Response response;
@@ -56,7 +63,7 @@ class ServerSessionTest : public testing::Test {
   void SetUp() override { options_.hello.set_node_id(7); }
 
   ServerSession& session() {
-    if (!session_) session_.emplace(options_, budget_);
+    if (!session_) session_.emplace(options_, [this] { ++wakes_; });
     return *session_;
   }
 
@@ -91,8 +98,16 @@ class ServerSessionTest : public testing::Test {
   void answer(std::uint64_t id, std::vector<Payload> payload = {}) {
     wire::Response response;
     response.mutable_stat();
-    session().reply(id, std::move(response), std::move(payload));
+    session().reply(id, std::move(response), std::move(payload), memory_of(id));
   }
+  std::shared_ptr<Grant> memory_of(std::uint64_t id) {
+    for (ServerSession::Incoming& each : taken_) {
+      if (each.request.id() == id && each.memory) return std::move(each.memory);
+    }
+    // The test has taken the request itself.
+    return std::make_shared<Grant>();
+  }
+  [[nodiscard]] std::size_t held() const { return options_.budgets.memory.usage().held; }
 
   // Everything that is there to be sent, taken in bites of `bite` bytes.
   std::vector<Told> told(std::size_t bite = SIZE_MAX) {
@@ -141,7 +156,7 @@ class ServerSessionTest : public testing::Test {
   }
 
   ServerSession::Options options_;
-  MemoryBudget budget_;
+  int wakes_ = 0;
   std::optional<ServerSession> session_;
   std::vector<ServerSession::Incoming> taken_;
   MessageReader client_{MessageLimits{.message_bytes_max = std::size_t{64} << 20}};
@@ -235,75 +250,102 @@ TEST_F(ServerSessionTest, ALargeMessageBeforeTheHandshakeIsRefused) {
 }
 
 struct ServerSessionMemory : ServerSessionTest {
-  ServerSessionMemory() : ServerSessionTest(100'000) {}
+  ServerSessionMemory() : ServerSessionTest(1'000'000) {}
 
-  // What the other sessions of the server hold.
-  MemoryShare others{budget_};
+  Grant hold(const Account& account, std::size_t bytes) {
+    return options_.budgets.memory.try_acquire(account, bytes).value();
+  }
+  void expect_refused(std::uint64_t id) {
+    const auto replies = told();
+    ASSERT_EQ(replies.size(), 1U);
+    EXPECT_EQ(replies[0].response.id(), id);
+    EXPECT_EQ(replies[0].response.failure().code(), static_cast<std::uint32_t>(Errc::kOverloaded));
+    EXPECT_TRUE(session().wants_read());
+  }
 };
 
-TEST_F(ServerSessionMemory, ALargeMessageIsRefusedBeforeItsMemoryIsTaken) {
+TEST_F(ServerSessionMemory, MessageWaitsForMemoryAndIsThenReceived) {
   shake_hands();
-  others.set(20'000);
-  Buffer bytes = encode_message(stat(2), std::array{Payload(Buffer(90'000, std::byte{1}))});
-  put(bytes);
-  EXPECT_EQ(budget_.held(), 20'000U + session().output_bytes());
-  expect_broken(Errc::kOverloaded);
+  Grant other = hold({.name = "other"}, 800'000);
+  const Payload payload(Buffer(90'000));
+  put(encode_message(stat(2), std::span(&payload, 1)));
+  EXPECT_FALSE(session().wants_read());
+  other = Grant();
+  EXPECT_EQ(wakes_, 1);
+  EXPECT_FALSE(session().next_request().has_value());
+  ASSERT_TRUE(session().wants_read());
+  put(payload.bytes());
+  EXPECT_EQ(taken_.size(), 1U);
 }
 
-TEST_F(ServerSessionMemory, WhatIsHeldIsCountedUntilItIsAnswered) {
+TEST_F(ServerSessionMemory, WaitForMemoryHasADeadline) {
   shake_hands();
-  Buffer bytes = encode_message(stat(2), std::array{Payload(Buffer(90'000, std::byte{1}))});
-  put(bytes);
-  EXPECT_GT(budget_.held(), 90'000U) << "the message is on its way";
-  put(Buffer(90'000, std::byte{2}));
-  ASSERT_TRUE(session().broken().has_value()) << "the checksum is wrong on purpose";
+  const Grant other = hold({.name = "other"}, 800'000);
+  put(stat(2), 90'000);
+  EXPECT_FALSE(session().on_tick(0));
+  EXPECT_TRUE(session().on_tick(options_.stall_deadline));
+}
+
+TEST_F(ServerSessionMemory, MessageThatCanNeverFitIsRefusedByName) {
+  shake_hands();
+  put(stat(2), 300'000);
+  expect_broken(Errc::kTooLarge);
+  EXPECT_THAT(session().broken()->message(), testing::HasSubstr("memory pool"));
+}
+
+TEST_F(ServerSessionMemory, GrantOutlivesTheConnection) {
+  shake_hands();
+  put(stat(2), 80'000);
   session_.reset();
-  EXPECT_EQ(budget_.held(), 0U);
-
-  shake_hands();
-  put(stat(3), 80'000);
-  ASSERT_EQ(taken_.size(), 1U);
-  EXPECT_EQ(budget_.held(), 80'000U + taken_[0].request.ByteSizeLong());
-  answer(3);
-  EXPECT_EQ(budget_.held(), session().output_bytes());
-  EXPECT_EQ(told().size(), 1U);
-  EXPECT_EQ(budget_.held(), 0U);
+  EXPECT_GE(held(), 240'000U);
+  taken_.clear();
+  EXPECT_EQ(held(), 0U);
 }
 
-TEST_F(ServerSessionMemory, ALargeReplyFailsItsRequestAndASmallOneGoesOut) {
+TEST_F(ServerSessionMemory, LargeReplyHoldsMemoryUntilItIsSentOrIsRefused) {
   shake_hands();
   put(stat(2));
-  put(stat(3));
-  put(stat(4));
-  others.set(30'000);
   answer(2, {Payload(Buffer(90'000))});
-  answer(3, {Payload(Buffer(60'000))});
-  others.set(0);
-  auto replies = told();
-  ASSERT_EQ(replies.size(), 2U);
-  EXPECT_EQ(replies[0].response.failure().code(), static_cast<std::uint32_t>(Errc::kOverloaded));
-  EXPECT_EQ(replies[1].payload.size(), 60'000U);
-  answer(4, {Payload(Buffer(90'000))});
-  replies = told();
-  ASSERT_EQ(replies.size(), 1U);
-  EXPECT_EQ(replies[0].payload.size(), 90'000U);
-  EXPECT_FALSE(session().broken().has_value());
+  EXPECT_GT(held(), 90'000U);
+  EXPECT_EQ(told().size(), 1U);
+  EXPECT_EQ(held(), 0U);
+  const Grant other = hold({.name = "other"}, 870'000);
+  put(stat(3));
+  answer(3, {Payload(Buffer(90'000))});
+  expect_refused(3);
 }
 
-// Lists have no payload: a page of one is all header.
-TEST_F(ServerSessionMemory, ALargeHeaderCountsLikeALargePayload) {
+TEST_F(ServerSessionMemory, InternalConnectionRefusesOneUserAndServesTheNext) {
+  options_.outstanding_max = 1;
   shake_hands();
-  for (const std::uint64_t id : {2U, 3U}) put(stat(id));
-  wire::Response page;
-  page.mutable_stat()->set_version(std::string(80'000, 'x'));
-  others.set(30'000);
-  session().reply(2, page, {});
-  others.set(0);
-  session().reply(3, page, {});
-  const auto replies = told();
-  ASSERT_EQ(replies.size(), 2U);
-  EXPECT_EQ(replies[0].response.failure().code(), static_cast<std::uint32_t>(Errc::kOverloaded));
-  EXPECT_EQ(replies[1].response.stat().version().size(), 80'000U);
+  session().set_identity({.kind = Identity::Kind::kInternal});
+  for (const std::uint64_t id : {2U, 3U, 4U}) {
+    wire::Request request = stat(id);
+    request.set_acts_for(id < 4 ? "eve" : "ada");
+    put(request, id < 4 ? 300'000 : 70'000);
+  }
+  expect_refused(3);
+  EXPECT_EQ(taken_.size(), 2U);
+  EXPECT_EQ(held(), 0U);
+}
+
+TEST_F(ServerSessionMemory, ClientWithoutLoginMaySendOnlySmallMessages) {
+  shake_hands();
+  session().set_identity({.kind = Identity::Kind::kUnauthenticated});
+  put(stat(2), 1000);
+  EXPECT_EQ(taken_.size(), 1U);
+  put(stat(3), kUnauthenticatedBytesMax);
+  expect_broken(Errc::kUnauthenticated);
+}
+
+TEST_F(ServerSessionMemory, UserBeyondItsShareOfConnectionsIsRefused) {
+  options_.budgets.connections = Budget({.name = "connection", .units = 2});
+  const Identity eve{.kind = Identity::Kind::kUser, .name = "eve"};
+  ServerSession first(options_, [] {});
+  first.set_identity(eve);
+  EXPECT_FALSE(first.broken().has_value());
+  session().set_identity(eve);
+  expect_broken(Errc::kOverloaded);
 }
 
 // A header over the limit would break the connection at the client.
@@ -312,7 +354,7 @@ TEST_F(ServerSessionTest, AnAnswerThatCannotBeSentFailsItsRequestOnly) {
   for (const std::uint64_t id : {2U, 3U}) put(stat(id));
   wire::Response large;
   large.mutable_stat()->set_version(std::string(options_.limits.header_bytes_max, 'x'));
-  session().reply(2, std::move(large), {Payload(Buffer(5000, std::byte{1}))});
+  session().reply(2, std::move(large), {Payload(Buffer(5000, std::byte{1}))}, memory_of(2));
   answer(3);
   const auto replies = told();
   ASSERT_EQ(replies.size(), 2U);

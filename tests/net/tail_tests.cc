@@ -505,6 +505,28 @@ TEST_P(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
   EXPECT_EQ(world.gaps.front().to, Offset(4));
 }
 
+TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
+  TailWorld world(3);
+  for (int i = 0; i < 6; ++i) {
+    world.append(world.app, i == 3 ? 2 : 1, std::to_string(i));
+  }
+  const auto gaps_in_last = [&world](std::uint64_t count) {
+    TailOptions options = from(TailStart::Kind::kLast);
+    options.start.count = count;
+    options.skip_gaps = true;
+    world.gaps.clear();
+    world.read_all(options);
+    return world.gaps.size();
+  };
+  world.world.cluster.shard(world.app, 1).damaged_to = Offset(1);
+  // The clock stands still, so the only record of shard 2 is among the first of the merged order.
+  EXPECT_EQ(gaps_in_last(4), 0U);
+  EXPECT_EQ(gaps_in_last(6), 1U);
+  // No readable record of this shard is among the last.
+  world.world.cluster.shard(world.app, 2).damaged_to = Offset(1);
+  EXPECT_EQ(gaps_in_last(3), 1U);
+}
+
 TEST_P(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
   TailWorld world(3);
   for (int i = 0; i < 6; ++i) {

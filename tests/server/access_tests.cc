@@ -85,6 +85,7 @@ std::set<Body> kinds_of_requests() {
 const std::map<Body, Kind>& kinds() {
   static const std::map<Body, Kind> kKinds = {
       {Body::kHello, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_hello(); })},
+      {Body::kCancel, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_cancel(); })},
       {Body::kPing, kind(Asks::kNothing, [](auto& r, auto&, auto) { r.mutable_ping(); })},
       {Body::kRouting, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_routing(); })},
       {Body::kCluster, kind(Asks::kLogin, [](auto& r, auto&, auto) { r.mutable_cluster(); })},
@@ -287,6 +288,20 @@ class Access : public testing::NodeTest {
   bool disk_full = false;
   const std::vector<std::string> streams = {"app", "foreign", "__consumer_offsets"};
 };
+
+TEST_F(Access, AUserGetsAThousandProducerIdsInASecond) {
+  prepare();
+  wire::Request request;
+  request.mutable_init_producer();
+  const Caller writer = logged_in("writer", "key of writer");
+  int granted = 0;
+  while (granted < 2000 && !node->call_as(writer, request)->response.has_failure()) ++granted;
+  EXPECT_NEAR(granted, 1000, 10);
+  EXPECT_EQ(code_of(node->call_as(writer, request)), Errc::kOverloaded);
+  EXPECT_FALSE(node->call_as(logged_in("ada", "key of ada"), request)->response.has_failure());
+  node->world.advance(1'000'000);
+  EXPECT_FALSE(node->call_as(writer, request)->response.has_failure());
+}
 
 TEST_F(Access, EveryRequestOfEveryCallerOnEveryStreamAlsoAfterARestart) {
   prepare();

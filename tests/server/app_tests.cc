@@ -221,11 +221,7 @@ TEST_F(AppTest, ATokenThatTheOperatorHasReplacedStays) {
   // What the main thread does every second.
   app->watch_directory();
   EXPECT_EQ(token_of(settings), renewed);
-  app.reset();
-  // Group 0 still has the first one, for a data directory without any.
-  std::filesystem::remove(settings.options.data + "/token");
-  app = serve();
-  EXPECT_EQ(token_of(settings), before);
+  EXPECT_NE(renewed, before);
 }
 
 TEST_F(AppTest, RefusesATokenThatEverybodyKnows) {

@@ -23,11 +23,13 @@
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_expiry.h"
 #include "net/backup/backup_folder.h"
+#include "net/backup/backup_keys.h"
 #include "net/backup/cluster_reader.h"
 #include "net/client/call.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
+#include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
@@ -45,6 +47,11 @@ using StoreCall = jepsen::MemoryStore::Call;
 using Fault = jepsen::MemoryStore::Fault;
 
 constexpr TimeUs kDay = TimeUs{24} * 3600 * 1'000'000;
+
+net::BackupSigner signer_with(const net::ClusterKeys& keys) {
+  return
+      [&keys](const std::string& digest) { return Result<std::string>(keys.sign_backup(digest)); };
+}
 
 class BackupTest : public ClusterTest {
  protected:
@@ -123,14 +130,18 @@ class BackupTest : public ClusterTest {
     net::ClusterReader reader([this](const wire::Request& request) { return ask(request); });
     return net::make_backup(reader, store, options);
   }
-  net::BackupCheck check() {
+  [[nodiscard]] net::BackupKeys genuine_keys() const {
+    return {.clusters = {keys_of_sim_cluster().public_key()}, .encryption = options.keys};
+  }
+  net::BackupCheck check() { return check(genuine_keys()); }
+  net::BackupCheck check(const net::BackupKeys& keys) {
     const auto checked =
-        net::check_backups(store, [](const net::BackupCheck&) { return Result<void>(); });
+        net::check_backups(store, [](const net::BackupCheck&) { return Result<void>(); }, keys);
     EXPECT_TRUE(checked) << checked.error().message();
     return checked.value_or(net::BackupCheck());
   }
   net::Expired expire(const BackupOutcome& newest, TimeUs keep) {
-    net::BackupFolder folder(store, net::cluster_name(newest.backup.cluster_id()));
+    net::BackupFolder folder(store, net::cluster_name(newest.backup.cluster_id()), genuine_keys());
     const auto expired = net::expire_backups(folder, newest.name, keep);
     EXPECT_TRUE(expired) << expired.error().message();
     return expired.value_or(net::Expired());
@@ -167,7 +178,7 @@ class BackupTest : public ClusterTest {
   }
   // Their names in the store.
   std::vector<std::string> bundles_of(const BackupOutcome& outcome) {
-    net::BackupFolder folder(store, net::cluster_name(outcome.backup.cluster_id()));
+    net::BackupFolder folder(store, net::cluster_name(outcome.backup.cluster_id()), genuine_keys());
     std::vector<std::string> names;
     for (const schema::GroupBackup& group : outcome.backup.groups()) {
       const schema::BundleList list = folder.list(group).value_or(schema::BundleList());
@@ -182,7 +193,7 @@ class BackupTest : public ClusterTest {
 
   // The batches that a backup has of a shard, as a restore would bring them back.
   std::vector<std::byte> restored(const BackupOutcome& outcome, std::uint32_t shard = 0) {
-    net::BackupFolder folder(store, folder_name());
+    net::BackupFolder folder(store, folder_name(), genuine_keys());
     std::vector<std::byte> bytes;
     for (const schema::GroupBackup& group : outcome.backup.groups()) {
       if (!group.has_list()) continue;
@@ -577,7 +588,7 @@ TEST_F(BackupTest, TheLastOneIsTheNewestWhateverTheClocksSaid) {
   net::BackupFolder folder(store, folder_name());
   schema::BackupRecord future = first->backup;
   future.set_moment_us(future.moment_us() + 365 * kDay);
-  ASSERT_TRUE(folder.put_backup(future));
+  ASSERT_TRUE(folder.put_backup(future, signer_with(keys_of_sim_cluster())));
   for (int i = 0; i < 3; ++i) {
     const auto outcome = back_up();
     ASSERT_TRUE(outcome);
@@ -597,8 +608,135 @@ TEST_F(BackupTest, AWrongChainIsFound) {
     for (schema::ShardEnd& shard : *state.mutable_shards()) shard.set_chain_low(1);
     *group.mutable_state() = *folder.put_state(state);
   }
-  ASSERT_TRUE(folder.put_backup(forged));
+  ASSERT_TRUE(folder.put_backup(forged, signer_with(keys_of_sim_cluster())));
   EXPECT_THAT(check().damage, ::testing::ElementsAre(::testing::HasSubstr("are not those")));
+}
+
+// The forger can read and write the store, and has a token of its own.
+class ForgedBackup : public BackupTest {
+ protected:
+  static net::BackupKey backup_key(char digit) {
+    return *net::BackupKey::parse(std::string(net::BackupKey::kPrefix) + std::string(64, digit));
+  }
+  // Stores a copy of `backup` that is an hour newer, and returns its name.
+  std::string forge(schema::BackupRecord backup, const std::vector<net::BackupKey>& keys = {}) {
+    net::BackupFolder folder(store, folder_name(), {.encryption = keys});
+    backup.set_cluster_key(forger->public_key());
+    backup.set_key_id(folder.keys().writing_id());
+    backup.set_moment_us(backup.moment_us() + kDay / 24);
+    backup.set_begun_us(backup.begun_us() + kDay / 24);
+    return folder.put_backup(backup, signer_with(*forger)).value();
+  }
+  // Stops a backup after it has stored some bundles. Returns the files with their lists.
+  std::vector<std::string> interrupt_backup() {
+    options.bundle_bytes = 1 << 10;
+    for (int i = 0; i < 30; ++i) EXPECT_TRUE(append(20, 0, std::string(100, 'x')));
+    bool has_list = false;
+    store.fault = [&has_list](StoreCall call, const std::string& name) {
+      if (call != StoreCall::kPut) return Fault::kNone;
+      const bool is_list = name.contains("/open/") && name.contains("Z-");
+      return std::exchange(has_list, has_list || is_list) ? Fault::kFails : Fault::kNone;
+    };
+    EXPECT_FALSE(back_up());
+    store.fault = nullptr;
+    std::vector<std::string> names;
+    for (const auto& [name, bytes] : store.objects) {
+      if (name.contains("/open/") && name.contains("Z-")) {
+        names.push_back(name.substr(name.rfind('/') + 1));
+      }
+    }
+    return names;
+  }
+
+  const std::shared_ptr<const net::ClusterKeys> forger =
+      *net::ClusterKeys::derive(std::string(64, '6'));
+};
+
+TEST_F(ForgedBackup, IsNotVerifiedReusedOrCountedAsTheNewest) {
+  const auto first = back_up();
+  ASSERT_TRUE(first);
+  const std::string genuine = name_of("backups");
+  forge(first->backup);
+  EXPECT_THAT(check().unverified, ::testing::ElementsAre(::testing::HasSubstr("is signed with")));
+  net::BackupFolder folder(store, folder_name(), genuine_keys());
+  EXPECT_EQ(net::read_ages(folder)->newest, net::begun_at(first->backup));
+  store.objects.erase(genuine);
+  const auto second = back_up();
+  ASSERT_TRUE(second);
+  EXPECT_EQ(second->copied.records_done, first->copied.records_done);
+  EXPECT_THAT(second->remarks, ::testing::ElementsAre(::testing::HasSubstr("forged")));
+}
+
+TEST_F(ForgedBackup, UnfinishedBackupOfAnotherSignerIsNotContinued) {
+  const std::vector<std::string> names = interrupt_backup();
+  ASSERT_FALSE(names.empty());
+  const auto interrupted = store.objects;
+  const auto continued = back_up();
+  ASSERT_TRUE(continued);
+  ASSERT_LT(continued->copied.records_done, continued->backup.records());
+  store.objects = interrupted;
+  net::BackupFolder folder(store, folder_name());
+  for (const std::string& name : names) {
+    schema::OpenBackup open = folder.open_backup(name).value();
+    open.set_cluster_key(forger->public_key());
+    ASSERT_TRUE(folder.put_open(name, open, signer_with(*forger)));
+  }
+  const auto repeated = back_up();
+  ASSERT_TRUE(repeated);
+  EXPECT_EQ(repeated->copied.records_done, repeated->backup.records());
+}
+
+TEST_F(ForgedBackup, UnfinishedPlaintextBackupIsNotContinuedWithAKey) {
+  ASSERT_FALSE(interrupt_backup().empty());
+  options.keys = {backup_key('a')};
+  const auto outcome = back_up();
+  ASSERT_TRUE(outcome);
+  EXPECT_EQ(outcome->copied.records_done, outcome->backup.records());
+}
+
+TEST_F(ForgedBackup, IsRefusedInTheFolderOfAnotherCluster) {
+  const auto outcome = back_up();
+  ASSERT_TRUE(outcome);
+  const std::string other(32, '7');
+  store.objects[other + "/backups/" + outcome->name] = store.objects.at(name_of("backups"));
+  EXPECT_THAT(net::BackupFolder(store, other).backup(outcome->name).error().message(),
+              ::testing::HasSubstr("signature is wrong"));
+}
+
+TEST_F(ForgedBackup, BackupKeyAloneRefusesPlaintextAndOtherKeys) {
+  options.keys = {backup_key('a')};
+  const auto outcome = back_up();
+  ASSERT_TRUE(outcome);
+  forge(outcome->backup);
+  forge(outcome->backup, {backup_key('b')});
+  const net::BackupCheck found = check({.encryption = options.keys});
+  EXPECT_EQ(found.backups, 3U);
+  EXPECT_THAT(found.damage, ::testing::IsEmpty());
+  EXPECT_THAT(found.unverified,
+              ::testing::UnorderedElementsAre(::testing::HasSubstr("is not encrypted"),
+                                              ::testing::HasSubstr("the key file has only")));
+}
+
+TEST_F(ForgedBackup, RotatedKeyIsNotNeededOnceItsBackupsHaveExpired) {
+  options.keys = {backup_key('a')};
+  ASSERT_TRUE(back_up());
+  ASSERT_TRUE(append(5));
+  EXPECT_EQ(back_up().value().copied.records_done, 5U);
+  store.clock += 5 * kDay;
+  options.keys = {backup_key('b')};
+  const auto rotated = back_up();
+  ASSERT_TRUE(rotated);
+  EXPECT_EQ(rotated->copied.records_done, rotated->backup.records());
+  // Without the old key, expiry cannot know which objects the old backups need.
+  const net::Expired blocked = expire(*rotated, 30 * kDay);
+  EXPECT_EQ(blocked.objects, 0U);
+  EXPECT_THAT(blocked.trouble, ::testing::HasSubstr(backup_key('a').id()));
+  EXPECT_THAT(check({.encryption = {backup_key('b'), backup_key('a')}}).damage,
+              ::testing::IsEmpty());
+  EXPECT_GT(expire(*rotated, kDay).objects, 0U);
+  EXPECT_EQ(restored(*rotated), known());
+  EXPECT_THAT(check().unverified, ::testing::IsEmpty());
+  expect_sound();
 }
 
 // Two streams with other retentions share their bundles.
@@ -730,7 +868,6 @@ TEST_F(BackupTest, HasTheseKindsOfPairs) {
       if (pair.key() != "c") continue;
       schema::ClusterRecord record;
       ASSERT_TRUE(record.ParseFromString(pair.value()));
-      EXPECT_EQ(record.token(), "");
       EXPECT_EQ(record.nodes_size(), 0);
     }
   }

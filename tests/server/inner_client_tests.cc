@@ -30,7 +30,7 @@ TEST(InnerClients, AClientMayBeReplacedFromItsOwnThread) {
   call.request.mutable_stat();
   call.done = [&](const net::CallResult&) {
     released.wait();
-    router.learn_cluster_token(std::string(64, 'b'));
+    router.set_cluster_token(std::string(64, 'b'));
     EXPECT_NE(clients.now(), nullptr);
     EXPECT_FALSE(first.expired());
     replaced.count_down();

@@ -52,6 +52,16 @@ TEST(RateLimits, ALargeBatchPassesAndTheNextOnesWait) {
   EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 2'500'000), 0);
 }
 
+TEST(RateLimits, DelayedRequestsAreCountedAndRefusedOnesAreNot) {
+  RateLimits limits;
+  const auto admit = [&] { return limits.admit("ada", Flow::kWrite, 1000, 2000, 0, 4 * kSecond); };
+  EXPECT_EQ(admit(), 0);
+  EXPECT_EQ(admit(), 1 * kSecond);
+  EXPECT_EQ(admit(), 3 * kSecond);
+  EXPECT_EQ(admit(), 5 * kSecond);
+  EXPECT_EQ(admit(), 5 * kSecond);
+}
+
 TEST(RateLimits, UsersAndDirectionsDoNotShare) {
   RateLimits limits;
   limits.charge("ada", Flow::kRead, 10, 1000, 0);
@@ -111,8 +121,27 @@ TEST_F(AccessLogTest, SaysWhoDidWhat) {
 }
 
 TEST_F(AccessLogTest, EveryChangeIsLogged) {
-  for (int i = 0; i < 3; ++i) log_.note_at(i, ada(), {.action = "delete stream", .name = "app"});
-  EXPECT_EQ(lines().size(), 3U);
+  ASSERT_TRUE(logging_.set_level("error"));
+  for (int i = 0; i < 30; ++i) log_.note_at(i, ada(), {.action = "delete stream", .name = "app"});
+  EXPECT_EQ(lines().size(), 30U);
+}
+
+TEST_F(AccessLogTest, LongValuesDoNotPushTheOutcomeOutOfTheLine) {
+  const std::string odd(100'000, '\x01');
+  log_.note_at(0, {.address = "a:1", .name = odd, .acts_for_others = true, .acts_for = odd},
+               {.action = "read", .name = odd, .failure = odd, .refused = true});
+  EXPECT_THAT(lines(),
+              ElementsAre(::testing::AllOf(HasSubstr("outcome=refused"), EndsWith("...\""))));
+}
+
+TEST_F(AccessLogTest, AnonymousFailuresAreLimitedAndDoNotHideThoseOfUsers) {
+  for (int i = 0; i < 1000; ++i) {
+    log_.note_at(0, {.address = "a:1"},
+                 {.action = "add user", .name = std::to_string(i), .failure = "no leader"});
+  }
+  EXPECT_EQ(lines().size(), AccessLog::kAnonymousLinesMax);
+  log_.note_at(0, ada(), {.action = "read", .failure = "no right", .refused = true});
+  EXPECT_THAT(lines(), ElementsAre(HasSubstr("user=ada")));
 }
 
 TEST_F(AccessLogTest, EqualLinesAppearOnceAMinuteWithTheirNumber) {
@@ -127,7 +156,7 @@ TEST_F(AccessLogTest, StrangersCannotFillTheDisk) {
     log_.note_at(0, {.address = fmt::format("10.0.{}.{}:1", i / 250, i % 250)},
                  {.action = "login", .failure = "wrong", .refused = true});
   }
-  EXPECT_EQ(lines().size(), AccessLog::kRefusalsMax);
+  EXPECT_EQ(lines().size(), AccessLog::kAnonymousLinesMax);
   log_.note_at(0, ada(), {.action = "remove user", .name = "bob"});
   EXPECT_THAT(lines(), ElementsAre(HasSubstr("remove user")));
   log_.note_at(AccessLog::kMinuteUs, ada(), {.action = "login", .changes = false});

@@ -66,13 +66,33 @@ TEST_F(LoggingTest, LinesThatNobodyReadsAreCountedAndHoldNothingUp) {
 
 TEST_F(LoggingTest, ALineLongerThanThePipeIsCutAndTheNextBeginsAnew) {
   Logging logging({.format = LogFormat::kHuman, .fd = ends[1]});
-  logging.write(Severity::kInfo, std::string(200'000, 'x'));
+  const int room = ::fcntl(ends[1], F_SETPIPE_SZ, 8192);
+  if (room != 8192) GTEST_SKIP() << "the smallest pipe takes every line";
+  logging.write(Severity::kInfo, std::string(Logging::kTextBytesMax, 'x'));
   EXPECT_THAT(read_pipe(), Not(HasSubstr("\n")));
   logging.write(Severity::kInfo, "next");
   const std::string second = read_pipe();
   EXPECT_EQ(second.front(), '\n');
   EXPECT_THAT(second, HasSubstr("1 line of this log is lost"));
   EXPECT_THAT(second, HasSubstr("info  next\n"));
+}
+
+TEST_F(LoggingTest, SecretsAndControlCharactersAreNotWritten) {
+  Logging logging({.fd = ends[1]});
+  const std::string token(64, '7');
+  logging.redact(token);
+  logging.write(Severity::kWarn,
+                fmt::format("{0}{0} 'lgn_{1}' lgn_app\nforged\x1B[m", token, std::string(43, 'K')));
+  EXPECT_THAT(read_pipe(), ::testing::EndsWith("[redacted][redacted] 'lgn_[redacted]' "
+                                               "lgn_app\\x0aforged\\x1b[m\n"));
+}
+
+TEST_F(LoggingTest, LongTextIsTruncated) {
+  Logging logging({.fd = ends[1]});
+  logging.write(Severity::kWarn, std::string(200'000, '\n'));
+  const std::string line = read_pipe();
+  EXPECT_LT(line.size(), Logging::kTextBytesMax + 100);
+  EXPECT_THAT(line, ::testing::EndsWith("... (truncated)\n"));
 }
 
 TEST_F(LoggingTest, ColoursGoAroundTheLevel) {

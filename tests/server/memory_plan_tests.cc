@@ -76,8 +76,12 @@ TEST(MemoryPlanTest, FitsIntoTheContainerAndTakesTheLargestMessage) {
     const MemoryPlan plan = plan_memory(std::nullopt, container, 8);
     if (container != 0) EXPECT_LE(plan.total, container / 4 * 3);
     EXPECT_LE(plan.total, MemoryPlan::kDefault);
-    EXPECT_GE(plan.messages, kMessage);
-    EXPECT_LE(plan.cache * 9 + plan.messages * MemoryPlan::kCopies, plan.total);
+    const bool small = container == 128 * kMiB;
+    EXPECT_GT(plan.callers / 8 * 7, (small ? kMessage / 2 : kMessage) * MemoryPlan::kCopies);
+    EXPECT_LE(MemoryPlan::kFixed + plan.cache * 9 + plan.finder + plan.logins + plan.internal +
+                  plan.callers,
+              plan.planned);
+    EXPECT_LE(plan.planned, small ? container : plan.total);
   }
   EXPECT_EQ(plan_memory(64 * kMiB, 256 * kMiB, 8).total, 64 * kMiB);
 }

@@ -25,6 +25,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
+#include "server/access/access_table.h"
 #include "server/meta/placement.h"
 #include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
@@ -425,17 +426,18 @@ TEST_F(MetaStateTest, NodesJoinAndTheSameIncarnationGetsTheSameIdAgain) {
   EXPECT_EQ(pairs_of(restored), pairs_of(state));
 }
 
-TEST_F(MetaStateTest, TheFirstTokenStays) {
+TEST_F(MetaStateTest, RotatedTokenStaysRetired) {
   init();
-  const std::string token(64, '5');
-  EXPECT_EQ(refused(encode_set_token("5")), Errc::kInvalidArgument);
-  EXPECT_EQ(state.token(), "");
-  apply(encode_set_token(token));
-  apply(encode_set_token(std::string(64, '6')));
-  EXPECT_EQ(state.token(), token);
+  EXPECT_EQ(refused(encode_set_token("")), Errc::kInvalidArgument);
+  EXPECT_EQ(state.token_state("first"), TokenState::kNew);
+  apply(encode_set_token("first"));
+  apply(encode_set_token("second"));
+  apply(encode_set_token("second"));
+  EXPECT_EQ(refused(encode_set_token("first")), Errc::kInvalidArgument);
   MetaState restored;
   ASSERT_TRUE(restore_all(restored, pairs_of(state)));
-  EXPECT_EQ(restored.token(), token);
+  EXPECT_EQ(restored.token_state("first"), TokenState::kRetired);
+  EXPECT_EQ(restored.token_state("second"), TokenState::kCurrent);
 }
 
 TEST_F(MetaStateTest, TheOldestMemberSaysWhichCommandsAreUnderstood) {

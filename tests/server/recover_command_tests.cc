@@ -99,6 +99,7 @@ TEST_F(RecoverCommand, OneOfThreeGoesOn) {
   EXPECT_THAT(out, HasSubstr("group 0: node 1's part is done\n"));
   EXPECT_THAT(out, HasSubstr("group 1: node 1's part is done already\n"));
 
+  std::ofstream(data + "/token") << mint_token();
   Settings settings;
   settings.options.listen = "127.0.0.1:0";
   settings.options.data = data;

@@ -136,11 +136,9 @@ class RestoreTest : public ClusterTest {
     storage::ClusterId id;
     id.bytes[0] = std::byte{9};
     const auto root = disk.root();
-    return restore_backup(*root, folder, backup,
-                          {.cluster = id,
-                           .incarnation = NodeIncarnation(77),
-                           .token = std::string(64, 'a'),
-                           .segments = kSegments});
+    return restore_backup(
+        *root, folder, backup,
+        {.cluster = id, .incarnation = NodeIncarnation(77), .segments = kSegments});
   }
   // Returns a new cluster that begins with this disk.
   std::unique_ptr<SimCluster> serve(std::shared_ptr<jepsen::SimDisk> disk,

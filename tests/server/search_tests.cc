@@ -138,7 +138,9 @@ constexpr auto kJson = std::to_array<std::string_view>(
     {R"({"id":7,"host":"web1"})", R"({"a":{"id":1.50,"":"kid"}})", R"({"id":"x\nid"})",
      R"({"id":"\u0041"})", R"({"id":1e3})", R"({"a":[{"id":7},{"id":500}]})", R"(["error",7])",
      R"({"a.id":"s","a":{"id":"T"}})", R"({"id":[],"host":["web1"]})", R"({"id":7,"id":22})",
-     R"({"":{"id":7},"a.":"kid"})", R"({"msg":"kid","key":"s"})", R"({"id":7)", "[1.5,[22]]"});
+     R"({"":{"id":7},"a.":"kid"})", R"({"msg":"kid","key":"s"})", R"({"id":7)", "[1.5,[22]]",
+     R"({"a":"\u8ba2\u5355\tss"})", R"({"a":"{\"id\":\"\\u8ba2\\nkid\"}"})",
+     R"({"a":"\u001b[31merror"})", R"(INFO {"a":"x\nid=7 \u00fc)"});
 constexpr auto kNames =
     std::to_array<std::string_view>({"id", "id", "host", "host", "a", "a.id", "a.", ".id", "key",
                                      "msg", "file_position", "level."});

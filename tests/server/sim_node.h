@@ -16,12 +16,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "jepsen/sim/sim_disk.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
+#include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -43,6 +45,12 @@
 
 namespace lignum::server::testing {
 
+// The keys with which simulated nodes sign backups.
+inline const net::ClusterKeys& keys_of_sim_cluster() {
+  static const auto kKeys = *net::ClusterKeys::derive(std::string(64, 'f'));
+  return *kKeys;
+}
+
 // How a node's logs are made and opened; the tests of the node run over more than one kind.
 struct LogFactory {
   MakeLog make;
@@ -63,7 +71,7 @@ struct Cell {
   std::uint64_t reserve_bytes = 0;
   AccessPolicy access;
   // See GroupHostParts.
-  std::string new_token;
+  std::string cluster_key;
   std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
   std::int64_t replace_after_us = 600'000'000;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
@@ -106,7 +114,7 @@ class SimNode {
         .make_ports = [this](GroupId) -> std::unique_ptr<Ports> { return world.make_ports(); },
         .boot_ports = *boot_ports_,
         .defaults = {.shards = 2},
-        .new_token = cell.new_token,
+        .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .raft = {.seed = seed},
         .clock_proof_us = cell.clock_proof_us,
@@ -202,7 +210,10 @@ class SimNode {
             .cpu_us = [] { return std::int64_t{1}; },
             .connections = [] { return 1U; },
             .set_log_level = nullptr,
-            .make_user_key = [number = 0]() mutable { return fmt::format("lgn_{}", ++number); }};
+            .make_user_key = [number = 0]() mutable { return fmt::format("lgn_{}", ++number); },
+            .cluster_key = [] { return keys_of_sim_cluster().public_key(); },
+            .sign_backup =
+                [](std::string_view digest) { return keys_of_sim_cluster().sign_backup(digest); }};
   }
 
   std::unique_ptr<storage::Directory> root_;

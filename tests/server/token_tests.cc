@@ -4,7 +4,6 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 
@@ -12,9 +11,9 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "server/access/access_table.h"
 #include "server/group/data_group.h"
 #include "server/group/meta_group.h"
-#include "server/meta/cluster_map.h"
 #include "server/service/call.h"
 #include "server/shard/append_ages.h"
 #include "tests/server/memory_node.h"
@@ -28,17 +27,16 @@ using ::testing::HasSubstr;
 
 class Token : public testing::NodeTest {
  protected:
-  Token() { cell.new_token = token; }
+  Token() { cell.cluster_key = "first"; }
 
   // With time for the first leader to give the cluster its token.
   void serve() {
     start();
     node->world.advance(100'000);
   }
-  std::optional<Answer> join(const std::string& shown) {
+  std::optional<Answer> join() {
     wire::Request request;
     request.mutable_join()->set_incarnation(9);
-    request.mutable_join()->set_token(shown);
     request.mutable_join()->set_command_version(joins_with);
     return node->call(request);
   }
@@ -64,70 +62,38 @@ class Token : public testing::NodeTest {
     return note;
   }
 
-  const std::string token = std::string(32, 'a') + std::string(32, '7');
   std::uint32_t joins_with = net::kCommandVersion;
 };
 
-TEST_F(Token, ANewClusterHasOneAndKeepsIt) {
+TEST_F(Token, RotatedTokenGrantsNothingAfterACrash) {
   serve();
-  EXPECT_EQ(node->host().router().cluster_token(), token);
-  cell.new_token = std::string(64, 'b');
-  restart_after_kill();
-  EXPECT_EQ(node->host().router().cluster_token(), token);
-}
-
-TEST_F(Token, TheOneOfTheNodesOwnFileCounts) {
-  serve();
-  const std::string renewed(64, 'b');
-  node = std::make_unique<testing::SimNode>(cell);
-  node->host().router().learn_cluster_token(renewed);
-  ASSERT_TRUE(node->start()) << node->error;
-  node->world.advance(100'000);
-  EXPECT_EQ(node->host().router().cluster_token(), renewed);
-}
-
-TEST_F(Token, IsToldOnlyWithinOneMachineThatServesNobodyElse) {
-  serve();
-  EXPECT_EQ(join("")->response.join().token(), token);
+  EXPECT_EQ(node->host().router().token_state(), TokenState::kCurrent);
+  for (const char* key : {"second", "first"}) {
+    cell.cluster_key = key;
+    restart_after_kill();
+    node->world.advance(100'000);
+  }
+  EXPECT_EQ(node->host().router().token_state(), TokenState::kRetired);
   node->has_token = true;
-  EXPECT_EQ(join("")->response.join().token(), "");
-  node->has_token = false;
+  EXPECT_EQ(code_of(join()), Errc::kUnauthenticated);
+}
+
+TEST_F(Token, JoinWithoutTokenIsLocalAndGetsOnlyThePathOfTheFile) {
+  serve();
+  const std::string token(64, '7');
+  node->host().router().set_cluster_token(token);
+  const auto joined = join();
+  EXPECT_THAT(joined->response.join().token_file(), ::testing::EndsWith("/token"));
+  EXPECT_FALSE(joined->response.SerializeAsString().contains(token));
   node->local = false;
-  EXPECT_EQ(code_of(join("")), Errc::kPermissionDenied);
-  cell.access.reachable = true;
+  EXPECT_EQ(code_of(join()), Errc::kPermissionDenied);
+  cell.access = {.reachable = true, .insecure = true};
   restart_after_kill();
-  const auto refused = join(token);
+  const auto refused = join();
   EXPECT_EQ(code_of(refused), Errc::kPermissionDenied);
   EXPECT_THAT(refused->response.failure().message(), HasSubstr("--token-file"));
   node->has_token = true;
-  EXPECT_EQ(join("")->response.join().node(), 2U);
-}
-
-TEST_F(Token, AnOlderNodeShowsItWhenItJoinsAnInsecureCluster) {
-  cell.access = {.reachable = true, .insecure = true};
-  serve();
-  node->local = false;
-  for (const std::string& wrong : {std::string(), token.substr(1), std::string(64, 'a')}) {
-    EXPECT_EQ(code_of(join(wrong)), Errc::kPermissionDenied);
-  }
-  const auto joined = join(token);
-  EXPECT_EQ(joined->response.join().node(), 2U);
-  EXPECT_EQ(joined->response.join().token(), "");
-}
-
-TEST_F(Token, AnOlderClusterGetsOneWhenItsLastNodeIsUpgraded) {
-  cell.new_token.clear();
-  serve();
-  greet(1, net::kCommandVersion);
-  greet(2, 0);
-  cell.new_token = token;
-  restart_after_kill();
-  node->world.advance(1'000'000);
-  EXPECT_EQ(node->host().router().cluster_token(), "");
-  // Commands that all nodes understand are still taken.
-  create("app");
-  greet(3, net::kCommandVersion);
-  EXPECT_EQ(node->host().router().cluster_token(), token);
+  EXPECT_EQ(join()->response.join().node(), 2U);
 }
 
 TEST_F(Token, ADataGroupProposesOnlyCommandsThatAllNodesUnderstand) {
@@ -146,20 +112,20 @@ TEST_F(Token, ADataGroupProposesOnlyCommandsThatAllNodesUnderstand) {
 TEST_F(Token, ANodeThatIsOlderThanAllMembersCannotJoin) {
   serve();
   joins_with = net::kCommandVersion - 1;
-  const auto refused = join(token);
+  const auto refused = join();
   EXPECT_EQ(code_of(refused), Errc::kUnsupported);
   EXPECT_THAT(refused->response.failure().message(), HasSubstr("install the version"));
   EXPECT_EQ(node->host().router().table()->nodes().size(), 1U);
   // During an upgrade it may be as old as the oldest one.
   greet(1, net::kCommandVersion);
   greet(2, joins_with);
-  EXPECT_EQ(join(token)->response.join().node(), 2U);
+  EXPECT_EQ(join()->response.join().node(), 2U);
 }
 
 TEST_F(Token, ANodeThatJoinedBeforeAnUpgradeAndIsHeardOfAfterItIsNotTakenIn) {
   serve();
   greet(1, net::kCommandVersion);
-  ASSERT_EQ(join(token)->response.join().node(), 2U);
+  ASSERT_EQ(join()->response.join().node(), 2U);
   greet(2, net::kCommandVersion + 1);
   const auto hear = [this](std::uint32_t command_version) {
     node->host().router().on_meta([=](MetaGroup& meta) {
@@ -172,14 +138,6 @@ TEST_F(Token, ANodeThatJoinedBeforeAnUpgradeAndIsHeardOfAfterItIsNotTakenIn) {
   };
   EXPECT_EQ(hear(net::kCommandVersion), "");
   EXPECT_EQ(hear(net::kCommandVersion + 1), "there:1");
-}
-
-TEST(ClusterToken, IsComparedAsAWhole) {
-  EXPECT_TRUE(check_cluster_token("", "anything"));
-  EXPECT_TRUE(check_cluster_token("abc", "abc"));
-  for (const char* wrong : {"", "ab", "abd", "xbc", "abcd"}) {
-    EXPECT_FALSE(check_cluster_token("abc", wrong)) << wrong;
-  }
 }
 
 }  // namespace

@@ -162,13 +162,39 @@ TEST_F(UserBookTest, UsersAndTheirRulesAreLimited) {
   EXPECT_EQ(add("more").code, Errc::kOverloaded);
 }
 
+TEST_F(UserBookTest, AUserCreatesAtMostItsMaxShards) {
+  apply(encode_init_cluster({.node = {.node = NodeId(1)}, .data_groups = {GroupId(1)}}));
+  add("ada", {kAdministrator});
+  add("ben");
+  const auto create = [this](const std::string& name, std::uint32_t shards, const char* user) {
+    return apply(encode_create_stream({.name = name, .shards = shards, .creator = user})).message;
+  };
+  for (int i = 0; i < 11; ++i) {
+    EXPECT_EQ(create("a" + std::to_string(i), 1000, "ada"), "");
+    EXPECT_EQ(create("n" + std::to_string(i), 1000, ""), "");
+    EXPECT_EQ(create("b" + std::to_string(i), 1000, "ben").empty(), i < 10);
+  }
+  const Pairs pairs = pairs_of(state);
+  state.reset();
+  ASSERT_TRUE(restore_all(state, pairs));
+  EXPECT_TRUE(create("more", 1, "ben").contains("10000 of at most 10000 shards"));
+  EXPECT_EQ(create("b0", 1000, "ben"), "") << "it exists";
+  apply(encode_delete_stream("b0"));
+  EXPECT_EQ(create("more", 1000, "ben"), "");
+  apply(encode_set_user({.name = "ben", .rules = {}, .keys = {}, .max_shards = 10'001}));
+  EXPECT_NE(create("two", 2, "ben"), "");
+  EXPECT_EQ(create("one", 1, "ben"), "");
+}
+
 TEST_F(UserBookTest, PairsBringEverythingBack) {
   add("ada", {kAdministrator});
   apply(encode_add_user({.name = "ben",
                          .rules = {{.right = Right::kGroup, .names = "g-*"}},
                          .keys = {},
                          .write_rate = 5,
-                         .read_rate = 6},
+                         .read_rate = 6,
+                         .search_cpu = 50,
+                         .max_shards = 0},
                         net::hash_key("ben")));
   apply(encode_add_key("ben", net::hash_key("two")));
   apply(encode_remove_key("ben", 1));

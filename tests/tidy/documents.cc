@@ -201,11 +201,12 @@ Findings check_commands(const Tree& tree) {
 }
 
 Findings check_top_level(const Tree& tree) {
-  constexpr std::array<std::string_view, 17> kAllowed = {"CMakeLists.txt",
+  constexpr std::array<std::string_view, 18> kAllowed = {"CMakeLists.txt",
                                                          "CMakePresets.json",
                                                          "README.md",
                                                          "CONTRIBUTING.md",
                                                          "CHANGELOG.md",
+                                                         "SECURITY.md",
                                                          "LICENSE",
                                                          "dev",
                                                          "raft",

@@ -27,6 +27,7 @@ const Names kPureNet = {"net/routing/",
                         "net/proto/",
                         "net/client/call.",
                         "net/tls/login",
+                        "net/wire/budget.",
                         "net/peer/peer_message",
                         "net/peer/snapshot_messages",
                         "net/peer/repair_messages"};

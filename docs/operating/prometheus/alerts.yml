@@ -241,5 +241,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The lag of consumer groups cannot be found. "logctl consumers ls" says why.
+          summary: The lag of a consumer group is unknown or partial. "logctl consumers ls" says why.
           page: docs/operating/metrics.md#consumers-are-behind

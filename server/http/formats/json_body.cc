@@ -28,36 +28,67 @@
 
 #include "net/records/json_members.h"
 #include "net/records/time_text.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server::http {
 
 namespace json = boost::json;
 
-// Hands out memory up to the limit. What is given back counts, too.
+// Charges each allocation to the request.
 class JsonBody::Memory final : public json::memory_resource {
+ public:
+  explicit Memory(net::MemoryMeter& meter) : charge_(meter) {}
+
  private:
+  static constexpr std::size_t kMallocHeaderBytes = 16;
+
   // Values of Boost.JSON need no more than the usual alignment.
   void* do_allocate(std::size_t bytes, std::size_t /*alignment*/) override {
-    if (bytes > kMemoryBytesMax - used_) throw std::bad_alloc();
-    used_ += bytes;
+    if (!charge_.add(kMallocHeaderBytes + bytes)) throw std::bad_alloc();
     return ::operator new(bytes);
   }
-  void do_deallocate(void* memory, std::size_t /*bytes*/, std::size_t /*alignment*/) override {
+  void do_deallocate(void* memory, std::size_t bytes, std::size_t /*alignment*/) override {
     ::operator delete(memory);
+    const std::size_t freed = std::min(charge_.bytes(), kMallocHeaderBytes + bytes);
+    static_cast<void>(charge_.set(charge_.bytes() - freed));
   }
   [[nodiscard]] bool do_is_equal(const json::memory_resource& other) const noexcept override {
     return this == &other;
   }
 
-  std::size_t used_ = 0;
+  net::MemoryCharge charge_;
 };
+
+namespace {
+
+// The most memory that the names of nested objects take in check_names_once(), or the copies of
+// one name or string in a decoder.
+std::size_t reading_bytes(const json::value& value) {
+  constexpr std::size_t kNameBytes = 80;
+  constexpr std::size_t kCopies = 3;
+  if (const json::string* const text = value.if_string()) return kCopies * text->size();
+  std::size_t names = 0;
+  std::size_t largest = 0;
+  if (const json::array* const array = value.if_array()) {
+    for (const json::value& each : *array) largest = std::max(largest, reading_bytes(each));
+  } else if (const json::object* const object = value.if_object()) {
+    for (const auto& member : *object) {
+      names += kNameBytes + kCopies * member.key().size();
+      largest = std::max(largest, reading_bytes(member.value()));
+    }
+  }
+  return names + largest;
+}
+
+}  // namespace
 
 JsonBody::JsonBody(std::shared_ptr<Memory> memory, std::shared_ptr<const json::value> root)
     : memory_(std::move(memory)), root_(std::move(root)) {}
 
-Result<JsonBody> JsonBody::parse(std::string_view text) {
-  auto memory = std::make_shared<Memory>();
+Result<JsonBody> JsonBody::parse(std::string_view text, net::MemoryMeter& meter) {
+  auto memory = std::make_shared<Memory>(meter);
   try {
     json::parse_options options;
     options.allow_invalid_utf8 = true;
@@ -70,14 +101,13 @@ Result<JsonBody> JsonBody::parse(std::string_view text) {
     if (error) return fail(Errc::kInvalidArgument, "the body is not JSON: " + error.message());
     auto root = std::make_shared<const json::value>(parser.release());
     if (!root->is_object()) return fail(Errc::kInvalidArgument, "the body is not a JSON object");
+    TRY(meter.scratch(reading_bytes(*root)));
     // The parser has kept only the last one.
     TRY(records::check_names_once(text));
     return JsonBody(std::move(memory), std::move(root));
   } catch (const std::exception&) {
-    return fail(Errc::kTooLarge,
-                fmt::format("the JSON needs more than {} MiB of memory; send fewer records in one "
-                            "request",
-                            kMemoryBytesMax >> 20U));
+    TRY(meter.check());
+    return fail(Errc::kTooLarge, "the JSON is too large; send fewer records in one request");
   }
 }
 
@@ -94,6 +124,7 @@ const json::value* find_member(const json::value& object,
 PartList part_list(const json::value& object, std::string_view where,
                    std::initializer_list<std::string_view> names,
                    std::initializer_list<std::string_view> others) {
+  constexpr std::size_t kShownBytesMax = 256;
   const json::object* const members = object.if_object();
   if (members == nullptr) {
     return {.trouble = fmt::format("a part of '{}' is not an object", where), .lost = 1};
@@ -114,7 +145,8 @@ PartList part_list(const json::value& object, std::string_view where,
     if (!found.trouble.empty()) continue;
     const std::string place = where.empty() ? "" : fmt::format(" in '{}'", where);
     found.trouble =
-        fmt::format("'{}'{} is unknown; records are expected in '{}'", name, place, *names.begin());
+        fmt::format("'{}'{} is unknown; records are expected in '{}'",
+                    name.substr(0, utf8_boundary(name, kShownBytesMax)), place, *names.begin());
   }
   return found;
 }

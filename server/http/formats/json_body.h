@@ -1,6 +1,6 @@
 #pragma once
 
-// JSON that somebody sent, parsed within a limit for its memory.
+// The JSON in the body of a request, and functions to read it.
 
 #include <boost/json/memory_resource.hpp>
 #include <boost/json/value.hpp>
@@ -13,19 +13,18 @@
 #include <string>
 #include <string_view>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 
 namespace lignum::server::http {
 
 class JsonBody {
  public:
-  // A body such as [0,0,0...] needs twelve times its own size.
-  static constexpr std::size_t kMemoryBytesMax = std::size_t{512} << 20;
   static constexpr std::size_t kDepthMax = 256;
 
-  // kInvalidArgument if `text` is not a JSON object, or an object in it has a member twice;
-  // kTooLarge if it needs too much memory.
-  [[nodiscard]] static Result<JsonBody> parse(std::string_view text);
+  // kInvalidArgument if `text` is not a JSON object, or an object in it has a member twice.
+  // `meter` is charged while the result lives; fails as MemoryMeter::add().
+  [[nodiscard]] static Result<JsonBody> parse(std::string_view text, net::MemoryMeter& meter);
 
   // An object.
   [[nodiscard]] const boost::json::value& root() const { return *root_; }

@@ -15,7 +15,9 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/query.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_filter.h"
 #include "server/http/formats/logql_lines.h"
@@ -107,6 +109,7 @@ class Parser {
     while (ahead.take("(")) {
     }
     TRY_ASSIGN(query, ahead.sees("{") ? read_log_query() : read_metric_query());
+    TRY(refuse_offset());
     if (!in_.at_end()) return in_.refuse("this part of LogQL is not supported here");
     return query;
   }
@@ -130,8 +133,17 @@ class Parser {
     return query;
   }
 
+  // For places where no offset may come.
+  Result<void> refuse_offset() {
+    if (!LogqlScanner(in_).take_word("offset")) return {};
+    return in_.refuse(
+        "'offset' directly follows the range, as in count_over_time({stream=\"app\"}[5m] offset "
+        "1h)");
+  }
+
   Result<void> expect(std::string_view symbol) {
     if (in_.take(symbol)) return {};
+    TRY(refuse_offset());
     return in_.refuse(fmt::format("a '{}' comes here", symbol));
   }
 
@@ -394,16 +406,23 @@ double BinaryOperation::apply(double left, double right) const {
 }
 
 bool LokiQuery::run_stages(LokiRow& row) const {
-  return std::ranges::all_of(stages, [&row](const auto& stage) { return stage(row); });
+  return std::ranges::all_of(stages, [&row](const auto& stage) {
+    // The result of a stage that was interrupted is arbitrary.
+    return stage(row) && query::may_continue(row.line.size());
+  });
 }
 
-Result<LokiQuery> read_logql(std::string_view text) {
+Result<LokiQuery> read_logql(std::string_view text, net::MemoryMeter& memory) {
   if (text.size() > query::Query::kBytesMax) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("LogQL has at most {} bytes", query::Query::kBytesMax));
   }
-  LogqlScanner in(text);
+  // Two characters may become a node of a tree, which is copied once.
+  constexpr std::size_t kBytesPerCharacter = 256;
+  TRY(memory.add(kBytesPerCharacter * text.size()));
+  LogqlScanner in(text, memory);
   auto query = Parser(in).run();
+  TRY(memory.check());
   // It comes first, because it may be the cause of another error.
   TRY(in.check_escapes());
   return query;

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_stages.h"
 
@@ -54,7 +55,9 @@ struct LokiQuery {
   [[nodiscard]] bool run_stages(LokiRow& row) const;
 };
 
-// kInvalidArgument if any part is not understood; the message names the place.
-[[nodiscard]] Result<LokiQuery> read_logql(std::string_view text);
+// kInvalidArgument if any part is not understood; the message names the place. The query is
+// charged to `memory` until the request ends; fails as MemoryMeter::add().
+[[nodiscard]] Result<LokiQuery> read_logql(
+    std::string_view text, net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
 }  // namespace lignum::server::http

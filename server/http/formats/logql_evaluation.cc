@@ -21,6 +21,8 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/match_guard.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_metric.h"
 #include "server/http/formats/logql_samples.h"
@@ -52,9 +54,11 @@ void set_label(const std::string& name, std::string value, SeriesLabels& labels)
 }
 
 std::unexpected<Error> refuse_series(const SeriesLabels& labels, std::string_view what) {
+  constexpr std::size_t kShownBytesMax = 256;
   std::string text;
   for (const auto& [name, value] : labels) {
-    text += fmt::format("{}{}=\"{}\"", text.empty() ? "" : ", ", name, value);
+    text +=
+        fmt::format("{}{}=\"{}\"", text.empty() ? "" : ", ", name, value.substr(0, kShownBytesMax));
   }
   return fail(Errc::kInvalidArgument, fmt::format("several series match {{{}}} {}", text, what));
 }
@@ -87,17 +91,20 @@ class LabelMapping {
   std::unordered_map<Labels, Labels> known_;
 };
 
-Result<SeriesLabels> replaced(const LabelReplacement& rule, SeriesLabels labels) {
+Result<SeriesLabels> replaced(const LabelReplacement& rule, SeriesLabels labels,
+                              net::MemoryMeter& memory) {
   const std::string source = label_value(labels, rule.source);
   const re2::RE2& pattern = *rule.pattern;
   std::vector<re2::StringPiece> groups(static_cast<std::size_t>(pattern.NumberOfCapturingGroups()) +
                                        1);
-  if (!pattern.Match(source, 0, source.size(), re2::RE2::ANCHOR_BOTH, groups.data(),
+  if (!query::may_capture(pattern, source.size()) ||
+      !pattern.Match(source, 0, source.size(), re2::RE2::ANCHOR_BOTH, groups.data(),
                      static_cast<int>(groups.size()))) {
     return labels;
   }
   std::string value;
-  TRY(expand_groups(rule.replacement, pattern, groups, value));
+  const auto reserve = [&memory](std::size_t bytes) { return memory.scratch(3 * bytes); };
+  TRY(expand_groups(rule.replacement, pattern, groups, reserve, value));
   set_label(rule.destination, std::move(value), labels);
   return labels;
 }
@@ -280,6 +287,7 @@ class Evaluator {
  private:
   Result<MetricMatrix> evaluate(const MetricConstant& constant, const MetricExpression& /*self*/) {
     TRY_ASSIGN(labels, arena_.intern({}));
+    TRY(arena_.charge_memory(steps_.points() * (sizeof(MetricVector) + 4 * sizeof(MetricSample))));
     return MetricMatrix(steps_.points(), {{.labels = labels, .value = constant.value}});
   }
 
@@ -304,8 +312,9 @@ class Evaluator {
 
   Result<MetricMatrix> evaluate(const LabelReplacement& rule, const MetricExpression& self) {
     TRY_ASSIGN(matrix, run(self.operands.front()));
-    LabelMapping mapping(
-        arena_, [&rule](SeriesLabels labels) { return replaced(rule, std::move(labels)); });
+    LabelMapping mapping(arena_, [&](SeriesLabels labels) {
+      return replaced(rule, std::move(labels), arena_.memory());
+    });
     for (MetricVector& vector : matrix) {
       for (MetricSample& sample : vector) {
         TRY_ASSIGN(labels, mapping.of(sample.labels));
@@ -390,6 +399,7 @@ Result<std::vector<LokiSeries>> evaluate_metric(const MetricExpression& expressi
     for (const auto& [name, value] : *labels)
       series.labels.push_back({.name = name, .value = value});
     series.points = std::move(found[labels].points);
+    TRY(limits.memory->add(reply_memory(series)));
   }
   return all;
 }

@@ -11,20 +11,26 @@
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "net/query/condition.h"
 #include "net/query/labels.h"
+#include "net/query/match_guard.h"
 #include "net/query/query.h"
 #include "net/query/unicode.h"
+#include "net/records/level_words.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_address.h"
 #include "server/http/formats/logql_parsers.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/loki_labels.h"
+#include "storage/format/level.h"
 #include "storage/format/utf8.h"
 
 namespace lignum::server::http {
@@ -36,10 +42,10 @@ using Kind = LabelFilter::Kind;
 re2::StringPiece piece(std::string_view text) { return {text.data(), text.size()}; }
 
 // As in Go and on the nodes, a dot also matches bytes that are not UTF-8.
-bool has_match(const re2::RE2& regex, std::string_view text, re2::RE2::Anchor anchor) {
+bool has_match(const re2::RE2& regex, std::string_view text, query::RegexScope scope) {
   std::string buffer;
   text = query::with_valid_utf8(text, buffer);
-  return regex.Match(piece(text), 0, text.size(), anchor, nullptr, 0);
+  return query::regex_matches(regex, text, scope);
 }
 
 // ---------------------------------------------------------------- conditions for the nodes
@@ -137,16 +143,57 @@ constexpr std::array<Spellings, 9> kLevels = {{{"trace", "trace", "trace"},
 // These three take a matcher, and ignore the '!' of its comparison.
 bool names(const LabelFilter& filter, std::string_view value) {
   if (filter.kind == Kind::kText) return value == filter.text;
-  return has_match(*filter.pattern, value, re2::RE2::ANCHOR_BOTH);
+  return has_match(*filter.pattern, value, query::RegexScope::kWholeText);
 }
 
-// A record does not store how its level was spelled, so every spelling matches.
+// The text of a matcher, or the alternatives of a regular expression such as (?i)(SEVERE|W).
+std::vector<std::string_view> alternatives_of(const LabelFilter& filter) {
+  std::string_view text = filter.text;
+  if (filter.kind != Kind::kPattern) return {text};
+  if (text.starts_with("(?i)")) text.remove_prefix(4);
+  if (text.starts_with('(') && text.ends_with(')')) text = text.substr(1, text.size() - 2);
+  std::vector<std::string_view> alternatives;
+  for (const auto part : std::views::split(text, '|')) {
+    alternatives.emplace_back(part.begin(), part.end());
+  }
+  return alternatives;
+}
+
+// A record does not store how its level was spelled, so every spelling matches: the usual ones, and
+// any other that the matcher spells out and a push would have recognised.
 bool names_level(const LabelFilter& filter, const Spellings& level) {
-  return std::ranges::any_of(level, [&](std::string_view spelling) {
+  const auto is_usual = [&](std::string_view spelling) {
     std::string capitals(spelling);
     for (char& c : capitals) c = static_cast<char>(c - 'a' + 'A');
-    return names(filter, spelling) || names(filter, capitals);
-  });
+    return names(filter, spelling) || names(filter, capitals) ||
+           names(filter, capitals.front() + std::string(spelling.substr(1)));
+  };
+  const auto is_spelled_out = [&](std::string_view word) {
+    const auto found = records::level_from_word(word);
+    return found && level_name(*found) == level.front() && names(filter, word);
+  };
+  return std::ranges::any_of(level, is_usual) ||
+         std::ranges::any_of(alternatives_of(filter), is_spelled_out);
+}
+
+// The field in which a record keeps a `level` that is not the name of one, such as "audit" or "30".
+constexpr std::string_view kOtherLevel = "level_";
+
+// False for level="error" and the like, which the nodes can answer without reading fields.
+bool sees_other_level(const LabelFilter& filter) {
+  const auto is_level = [](std::string_view word) {
+    return records::level_from_word(word).has_value();
+  };
+  return filter.label == "level" &&
+         (filter.text.empty() || !std::ranges::all_of(alternatives_of(filter), is_level));
+}
+
+// Returns null unless `filter` applies to kOtherLevel, and no stage has replaced the level.
+const LokiLabel* other_level(const LabelFilter& filter, const LokiLabels& labels) {
+  const LokiLabel* const other = filter.label == "level" ? labels.find(kOtherLevel) : nullptr;
+  if (other == nullptr || other->value.empty() || !sees_other_level(filter)) return nullptr;
+  const LokiLabel* const level = labels.find("level");
+  return level != nullptr && level->origin == LokiLabel::Origin::kParsed ? nullptr : other;
 }
 
 bool names_label(const LabelFilter& filter, const LokiLabel* label) {
@@ -159,33 +206,53 @@ bool names_label(const LabelFilter& filter, const LokiLabel* label) {
   return names(filter, label->value);
 }
 
+bool names_any_label(const LabelFilter& filter, const LokiLabels& labels) {
+  const LokiLabel* const found = labels.find(filter.label);
+  const LokiLabel* const other = other_level(filter, labels);
+  if (other == nullptr) return names_label(filter, found);
+  return names(filter, other->value) || (found != nullptr && names_label(filter, found));
+}
+
+// Selects the records that have the field, with a value that the matcher names.
+Pushdown value_pushdown(const LabelFilter& filter, const std::string& field) {
+  if (!is_utf8(filter.text)) return {};
+  const bool is_pattern = filter.kind == Kind::kPattern;
+  // In a query, a '*' in a value stands for any text.
+  if (!is_pattern && !filter.text.contains('*')) {
+    return exactly(query::quoted(field) + '=' + query::quoted(filter.text));
+  }
+  return matches_regex(
+      field,
+      fmt::format("(?s)^(?:{})$", is_pattern ? filter.text : re2::RE2::QuoteMeta(filter.text)));
+}
+
 Pushdown level_pushdown(const LabelFilter& filter) {
   std::vector<Pushdown> parts;
   for (const Spellings& level : kLevels) {
     if (names_level(filter, level)) parts.push_back(exactly(fmt::format("level:{}", level[0])));
   }
   // Like Loki: a record without a level has no label `level`, but always a detected_level.
-  if (names(filter, filter.label == "level" ? "" : kUnknownLevel)) {
-    parts.push_back(negated(exactly("level:*")));
+  const bool names_none = names(filter, filter.label == "level" ? "" : kUnknownLevel);
+  Pushdown none = negated(exactly("level:*"));
+  if (sees_other_level(filter)) {
+    const std::string field = fmt::format("{}{}", query::kLabelPrefix, kOtherLevel);
+    const Pushdown has_other = matches_regex(field, "(?s).");
+    parts.push_back(joined(Kind::kAll, std::array{has_other, value_pushdown(filter, field)}));
+    none = joined(Kind::kAll, std::array{none, negated(has_other)});
+  } else if (names_none && parts.size() == kLevels.size()) {
+    return exactly("");
   }
-  return parts.size() == kLevels.size() + 1 ? exactly("") : joined(Kind::kAny, parts);
+  if (names_none) parts.push_back(none);
+  return joined(Kind::kAny, parts);
 }
 
 Pushdown matcher_pushdown(const LabelFilter& filter) {
+  if (filter.kind == Kind::kPattern && filter.text == ".*") return exactly("");
   if (is_level_label(filter.label)) return level_pushdown(filter);
-  const bool is_pattern = filter.kind == Kind::kPattern;
-  if (is_pattern && filter.text == ".*") return exactly("");
   const auto field = field_of_label(filter.label);
-  if (!field || !is_utf8(filter.text)) return {};
-  const std::string name = query::quoted(*field);
-  const Pushdown missing = negated(exactly(name + ":*"));
-  // In a query, a '*' in a value stands for any text.
-  const Pushdown present =
-      is_pattern || filter.text.contains('*')
-          ? matches_regex(*field,
-                          fmt::format("(?s)^(?:{})$",
-                                      is_pattern ? filter.text : re2::RE2::QuoteMeta(filter.text)))
-          : exactly(name + '=' + query::quoted(filter.text));
+  if (!field) return {};
+  const Pushdown missing = negated(exactly(query::quoted(*field) + ":*"));
+  const Pushdown present = value_pushdown(filter, *field);
   return names(filter, "") ? joined(Kind::kAny, std::array{present, missing}) : present;
 }
 
@@ -215,7 +282,8 @@ bool compares(double left, std::string_view comparison, double right) {
 }
 
 bool number_passes(const LabelFilter& filter, LokiLabels& labels) {
-  const LokiLabel* const label = labels.find(filter.label);
+  const LokiLabel* const other = other_level(filter, labels);
+  const LokiLabel* const label = other != nullptr ? other : labels.find(filter.label);
   if (label == nullptr) return false;
   if (const auto number = measure(label->value, filter.unit)) {
     return compares(*number, filter.comparison, filter.number);
@@ -327,9 +395,24 @@ Result<LabelFilter> read_any(LogqlScanner& in, std::size_t depth) {
 
 Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
                                                       const std::string& expression) {
-  auto compiled = std::make_shared<const re2::RE2>(expression, re2::RE2::Quiet);
-  if (compiled->ok()) return compiled;
-  return in.refuse("this is not a regular expression: " + compiled->error());
+  auto compiled = compile_regex(expression, in.memory());
+  if (!compiled) return in.refuse(compiled.error().message());
+  return compiled;
+}
+
+Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& expression,
+                                                      net::MemoryMeter& memory) {
+  TRY(memory.add(query::kPatternBytesMax + query::regex_parser_bytes(expression)));
+  re2::RE2::Options options(re2::RE2::Quiet);
+  options.set_max_mem(query::kPatternBytesMax);
+  auto compiled = std::make_shared<const re2::RE2>(expression, options);
+  if (!compiled->ok()) {
+    return fail(Errc::kInvalidArgument, "this is not a regular expression: " + compiled->error());
+  }
+  // To find groups, RE2 may keep two threads for each instruction, each with all positions.
+  TRY(memory.add(2 * sizeof(re2::StringPiece) * static_cast<std::size_t>(compiled->ProgramSize()) *
+                 static_cast<std::size_t>(compiled->NumberOfCapturingGroups())));
+  return compiled;
 }
 
 Result<LineFilter::Alternative> LineFilter::read_alternative(LogqlScanner& in, char kind) {
@@ -363,7 +446,7 @@ Result<LineFilter> LineFilter::read(LogqlScanner& in, std::string_view symbol) {
 
 bool LineFilter::passes(std::string_view line) const {
   return excludes_ != std::ranges::any_of(alternatives_, [line](const Alternative& each) {
-           if (each.regex) return has_match(*each.regex, line, re2::RE2::UNANCHORED);
+           if (each.regex) return has_match(*each.regex, line, query::RegexScope::kAnywhere);
            if (each.addresses) return each.addresses->is_in(line);
            return each.literals.empty() ? line.contains(each.text) : is_like(line, each.literals);
          });
@@ -400,8 +483,8 @@ bool LabelFilter::passes(LokiLabels& labels) const {
   // Every part runs, because one that does not decide may still set __error__.
   if (kind == Kind::kAll) return std::ranges::count_if(parts, part_passes) == std::ssize(parts);
   if (kind == Kind::kNumber) return number_passes(*this, labels);
+  if (!addresses) return names_any_label(*this, labels) != excludes();
   const LokiLabel* const found = labels.find(label);
-  if (!addresses) return names_label(*this, found) != excludes();
   // Only a filter on __error__ removes a line with an error.
   if (!labels.get(kErrorLabel).empty()) return true;
   return found != nullptr && addresses->is_in(found->value) != excludes();

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_address.h"
 #include "server/http/formats/logql_scanner.h"
@@ -24,6 +25,10 @@ namespace lignum::server::http {
 // Compiles an RE2 expression. The error names the position of `in`.
 [[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
                                                                     const std::string& expression);
+// The same without a position. Charges `memory` until the request ends, for the program and for the
+// states that it caches while it runs.
+[[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& expression,
+                                                                    net::MemoryMeter& memory);
 
 // A condition for the nodes that holds for no record.
 inline constexpr std::string_view kNoRecord = "(_time:<@0 AND _time:>=@0)";

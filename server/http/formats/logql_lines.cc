@@ -17,7 +17,9 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/query.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/formats/logql.h"
@@ -75,16 +77,13 @@ std::vector<std::string> shell_patterns(std::string_view expression) {
 // Adds a condition for the label `stream`. `comparison` is one of = != =~ !~. kInvalidArgument if
 // `value` should be a regular expression and is not one.
 Result<void> add_stream_condition(std::string_view comparison, std::string_view value,
-                                  LokiQuery& query) {
+                                  LokiQuery& query, net::MemoryMeter& memory) {
   const bool is_pattern = comparison.ends_with('~');
   const bool excludes = comparison.starts_with('!');
   const std::string text = is_pattern
                                ? std::string(value)
                                : re2::RE2::QuoteMeta(re2::StringPiece(value.data(), value.size()));
-  auto pattern = std::make_shared<const re2::RE2>(text, re2::RE2::Quiet);
-  if (!pattern->ok()) {
-    return fail(Errc::kInvalidArgument, "this is not a regular expression: " + pattern->error());
-  }
+  TRY_ASSIGN(pattern, compile_regex(text, memory));
   query.stream_conditions.push_back({.pattern = std::move(pattern), .excludes = excludes});
   if (excludes || !query.streams.empty()) return {};
   query.streams = is_pattern ? shell_patterns(value) : std::vector{std::string(value)};
@@ -121,6 +120,8 @@ Result<void> LogqlLines::read() {
   }
   if (open > 0) return in_.refuse("a ')' comes here");
   found_.lines.query = fmt::format("{}", fmt::join(conditions_, " AND "));
+  // Also for the tail, which parses it again.
+  TRY(in_.memory().add(query::Query::memory_bound(found_.lines.query)));
   const auto query = query::Query::parse(found_.lines.query);
   // A tail refuses level filters that contradict each other; in Loki they select nothing.
   if (query && query->levels() == 0) found_.lines.query = kNoRecord;
@@ -220,7 +221,7 @@ Result<void> LogqlLines::read_unwrap() {
 Result<void> LogqlLines::add(LabelFilter filter) {
   // The streams are known before anything is read.
   if (!labels_changed_ && filter.label == "stream" && filter.is_matcher()) {
-    return add_stream_condition(filter.comparison, filter.text, found_.lines);
+    return add_stream_condition(filter.comparison, filter.text, found_.lines, in_.memory());
   }
   if (!labels_changed_ && push_down(filter.pushdown())) return {};
   // Only a stage can set an error.
@@ -239,7 +240,7 @@ bool LogqlLines::push_down(Pushdown pushdown) {
 }
 
 bool StreamCondition::names(std::string_view stream) const {
-  return re2::RE2::FullMatch(re2::StringPiece(stream.data(), stream.size()), *pattern);
+  return query::regex_matches(*pattern, stream, query::RegexScope::kWholeText);
 }
 
 bool LokiQuery::selects(std::string_view stream) const {

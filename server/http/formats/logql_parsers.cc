@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <ranges>
 #include <set>
@@ -20,8 +19,11 @@
 #include <utility>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/unicode.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "server/http/formats/logql_filter.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
 #include "server/http/formats/loki_labels.h"
@@ -176,6 +178,8 @@ bool add_members(std::string_view object, const std::string& outer, std::size_t 
     member = trimmed(member);
     const std::string path =
         outer + (outer.empty() || member.empty() ? "" : "_") + std::string(member);
+    // The enclosing objects have their paths, too.
+    if (!labels.reserve((depth + 2) * path.size())) return false;
     if (written.starts_with('{')) return add_members(written, path, depth + 1, labels);
     if (!path.empty() && !written.starts_with('[') && written != "null") {
       labels.set_found(label_name(path), value_text(written));
@@ -412,15 +416,12 @@ Result<LokiStage> pattern_stage(std::string_view pattern) {
   }};
 }
 
-Result<LokiStage> regexp_stage(std::string_view expression) {
+Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory) {
   // Go also reads (?<name>...), which RE2 does only since 2023.
   std::string portable(expression);
   static const re2::RE2 kShortGroup(R"(((?:^|[^\\])(?:\\\\)*\(\?)(<\w))");
   re2::RE2::GlobalReplace(&portable, kShortGroup, "\\1P\\2");
-  const auto pattern = std::make_shared<const re2::RE2>(portable, re2::RE2::Quiet);
-  if (!pattern->ok()) {
-    return fail(Errc::kInvalidArgument, "this is not a regular expression: " + pattern->error());
-  }
+  TRY_ASSIGN(pattern, compile_regex(portable, memory));
   const std::size_t names = pattern->NamedCapturingGroups().size();
   if (names == 0 || names != pattern->CapturingGroupNames().size()) {
     return fail(Errc::kInvalidArgument,
@@ -429,6 +430,7 @@ Result<LokiStage> regexp_stage(std::string_view expression) {
   return LokiStage{.run = [pattern](LokiRow& row) {
     std::vector<re2::StringPiece> groups(
         static_cast<std::size_t>(pattern->NumberOfCapturingGroups()) + 1);
+    if (!query::may_capture(*pattern, row.line.size())) return false;
     if (!pattern->Match(row.line, 0, row.line.size(), re2::RE2::UNANCHORED, groups.data(),
                         static_cast<int>(groups.size()))) {
       return true;
@@ -452,7 +454,7 @@ LokiStage unpack_stage() {
       } else {
         found.emplace_back(label_name(name), value_text(value));
       }
-      return true;
+      return row.labels.reserve(found.capacity() * sizeof(Wanted::value_type)).has_value();
     });
     if (!valid && !row.line.empty()) set_json_error(row.labels);
     // Another JSON object was not packed, and stays as it is.

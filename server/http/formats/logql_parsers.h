@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
@@ -42,7 +43,7 @@ struct PatternPart {
 // kInvalidArgument as for split_pattern(), and if the pattern has no name, or one twice.
 [[nodiscard]] Result<LokiStage> pattern_stage(std::string_view pattern);
 // kInvalidArgument if it is not a regular expression, or has no group name, or one twice.
-[[nodiscard]] Result<LokiStage> regexp_stage(std::string_view expression);
+[[nodiscard]] Result<LokiStage> regexp_stage(std::string_view expression, net::MemoryMeter& memory);
 // Promtail's stage `pack` has put labels and the line into a JSON object.
 [[nodiscard]] LokiStage unpack_stage();
 

@@ -74,13 +74,12 @@ Result<const SeriesLabels*> MetricArena::intern(SeriesLabels labels) {
 }
 
 Result<void> MetricArena::charge_memory(std::size_t bytes) {
-  bytes_ += bytes;
-  if (bytes_ <= limits_.memory_bytes_max) return {};
-  return fail(
-      Errc::kInvalidArgument,
-      fmt::format("the query needs more than {} MiB after {} series; group by fewer labels, "
-                  "as in sum by (level) (...), or use a longer step or a shorter time range",
-                  limits_.memory_bytes_max >> 20U, labels_.size()));
+  const auto added = memory().add(bytes);
+  if (added) return {};
+  return fail(added.error().code(),
+              fmt::format("{}. The query has {} series so far; group by fewer labels, as in sum by "
+                          "(level) (...), or use a longer step or a shorter time range",
+                          added.error().message(), labels_.size()));
 }
 
 Result<void> MetricArena::charge_visits(std::size_t samples) {
@@ -189,10 +188,12 @@ Result<void> RangeSamples::add(const LokiQuery& lines, const ReadRecord& record)
   const bool has_stages = !lines.stages.empty();
   ReadRecord wanted = record;
   if (!needs_fields_ && !has_stages) wanted.fields = {};
-  LokiRow row{.line = {}, .labels = LokiLabels(wanted), .number = 1};
+  LokiRow row{.line = {}, .labels = LokiLabels(wanted, arena_.memory()), .number = 1};
   if (has_stages) {
     row.line.assign(reinterpret_cast<const char*>(record.value.data()), record.value.size());
-    if (!lines.run_stages(row)) return {};
+    const bool matches = lines.run_stages(row);
+    TRY(arena_.memory().check());
+    if (!matches) return {};
     TRY(check_error(row.labels));
   }
   if (aggregation_.function == Function::kBytes || aggregation_.function == Function::kBytesRate) {
@@ -287,6 +288,7 @@ Result<MetricMatrix> RangeSamples::finish() {
   order.reserve(series_.size());
   for (const auto& [labels, series] : series_) order.push_back(labels);
   std::ranges::sort(order, [](const auto* left, const auto* right) { return *left < *right; });
+  TRY(arena_.charge_memory(steps_.points() * (sizeof(MetricVector) + kNodeBytes)));
   MetricMatrix matrix(steps_.points());
   for (const SeriesLabels* const labels : order) {
     TRY(add_points(labels, std::move(series_[labels]), matrix));

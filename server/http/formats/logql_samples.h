@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/formats/logql_metric.h"
@@ -37,8 +38,9 @@ struct MetricSteps {
 struct MetricLimits {
   // Of one series, as in Loki.
   std::size_t points_max = 11'000;
-  // An estimate for the labels, samples and points of all parts of the query together.
-  std::size_t memory_bytes_max = std::size_t{256} << 20;
+  // Is charged for the labels, samples and points of all parts of the query, until the request
+  // ends.
+  net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
   // A sample is visited once for each point whose range has it. Counts and bytes need no visits.
   std::uint64_t visits_max = 2'000'000'000;
 };
@@ -54,7 +56,7 @@ using MetricVector = std::vector<MetricSample>;
 using MetricMatrix = std::vector<MetricVector>;
 
 // Owns the label sets of one query, and enforces its limits. Used by one thread. Its methods fail
-// with kInvalidArgument when a limit is exceeded.
+// with kInvalidArgument when a limit is exceeded, or as MemoryMeter::add().
 class MetricArena {
  public:
   explicit MetricArena(const MetricLimits& limits) : limits_(limits) {}
@@ -63,11 +65,11 @@ class MetricArena {
   [[nodiscard]] Result<const SeriesLabels*> intern(SeriesLabels labels);
   [[nodiscard]] Result<void> charge_memory(std::size_t bytes);
   [[nodiscard]] Result<void> charge_visits(std::size_t samples);
+  [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
 
  private:
   const MetricLimits limits_;
   std::set<SeriesLabels> labels_;
-  std::size_t bytes_ = 0;
   std::uint64_t visits_ = 0;
 };
 

@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 
 namespace lignum::server::http {
@@ -34,8 +35,13 @@ enum class LogqlUnit : std::uint8_t {
 // /* */).
 class LogqlScanner {
  public:
-  // `text` must outlive the scanner.
-  explicit LogqlScanner(std::string_view text) : text_(text) {}
+  // Both must outlive the scanner.
+  explicit LogqlScanner(std::string_view text,
+                        net::MemoryMeter& memory = net::MemoryMeter::unlimited())
+      : text_(text), memory_(memory) {}
+
+  // Parsers charge it for the regular expressions in the text.
+  [[nodiscard]] net::MemoryMeter& memory() const { return memory_; }
 
   [[nodiscard]] bool at_end();
   // True if `symbol` is next.
@@ -69,6 +75,7 @@ class LogqlScanner {
   bool take_code(std::size_t digits, int base, std::string& out);
 
   const std::string_view text_;
+  net::MemoryMeter& memory_;
   std::size_t at_ = 0;
   // The position of the first such backslash.
   std::optional<std::size_t> invalid_escape_;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -64,7 +65,8 @@ Result<LokiStage> read_logfmt(LogqlScanner& in) {
   return logfmt_stage(std::move(wanted), rules);
 }
 
-Result<LokiStage> read_patterns(LogqlScanner& in, Result<LokiStage> (*stage)(std::string_view)) {
+Result<LokiStage> read_patterns(LogqlScanner& in,
+                                const std::function<Result<LokiStage>(std::string_view)>& stage) {
   const auto text = in.take_string();
   if (!text) return in.refuse("a text in quotes comes here");
   return placed(in, stage(*text));
@@ -75,7 +77,7 @@ Result<LokiStage> read_patterns(LogqlScanner& in, Result<LokiStage> (*stage)(std
 Result<LogqlTemplate> read_template(LogqlScanner& in) {
   const auto text = in.take_string();
   if (!text) return in.refuse("a text in quotes comes here");
-  auto parsed = LogqlTemplate::parse(*text);
+  auto parsed = LogqlTemplate::parse(*text, in.memory());
   if (!parsed) return in.refuse("in the template before this: " + parsed.error().message());
   return parsed;
 }
@@ -214,7 +216,10 @@ Result<LokiStage> read_stage(LogqlScanner& in) {
   }
   if (in.take_word("logfmt")) return read_logfmt(in);
   if (in.take_word("pattern")) return read_patterns(in, pattern_stage);
-  if (in.take_word("regexp")) return read_patterns(in, regexp_stage);
+  if (in.take_word("regexp")) {
+    return read_patterns(in,
+                         [&in](std::string_view text) { return regexp_stage(text, in.memory()); });
+  }
   if (in.take_word("unpack")) return unpack_stage();
   if (in.take_word("line_format")) return read_line_format(in);
   if (in.take_word("label_format")) return read_label_format(in);

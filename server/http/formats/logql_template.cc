@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -25,8 +26,11 @@
 #include <variant>
 #include <vector>
 
+#include "net/query/match_guard.h"
 #include "net/query/unicode.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "server/http/formats/logql_filter.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/loki_labels.h"
 #include "storage/format/utf8.h"
@@ -47,6 +51,22 @@ Result<void> check_size(std::size_t bytes) {
   if (bytes <= kFormattedBytesMax) return {};
   return invalid(fmt::format("the formatted text exceeds {} MiB", kFormattedBytesMax >> 20U));
 }
+
+// The memory of a template that is being rendered.
+struct RenderMemory {
+  const LokiLabels& labels;
+  // Of the texts that the enclosing calls and earlier stages hold.
+  std::size_t held = 0;
+
+  // Called when a text grows to `bytes`. It needs three times as much while it is moved.
+  [[nodiscard]] Result<void> allow(std::size_t bytes) const {
+    TRY(check_size(bytes));
+    return labels.reserve(held + 3 * bytes);
+  }
+  [[nodiscard]] RenderMemory with(std::size_t bytes) const {
+    return {.labels = labels, .held = held + 2 * bytes};
+  }
+};
 
 // ---------------------------------------------------------------- values
 
@@ -95,6 +115,7 @@ struct Call {
   std::string_view name;
   std::span<const Value> values;
   const re2::RE2* regex = nullptr;
+  RenderMemory memory;
 
   [[nodiscard]] const std::string& text(std::size_t i) const {
     return std::get<std::string>(values[i]);
@@ -194,7 +215,7 @@ Result<Value> replace(const Call& call) {
     if (old.empty() && done > 0) at = rest.empty() ? kNone : first_character_bytes(rest);
     if (at == kNone) break;
     out.append(rest.substr(0, at)).append(replacement);
-    TRY(check_size(out.size()));
+    TRY(call.memory.allow(out.size()));
     rest.remove_prefix(at + old.size());
   }
   return out.append(rest);
@@ -207,11 +228,12 @@ Result<Value> replace_matches(const Call& call) {
   std::vector<re2::StringPiece> groups(static_cast<std::size_t>(regex.NumberOfCapturingGroups()) +
                                        1);
   std::string out;
+  const auto reserve = [&call](std::size_t bytes) { return call.memory.allow(bytes); };
   std::int64_t matches = 0;
   std::size_t copied = 0;
-  for (std::size_t from = 0;
-       from <= text.size() && regex.Match(text, from, text.size(), re2::RE2::UNANCHORED,
-                                          groups.data(), static_cast<int>(groups.size()));) {
+  for (std::size_t from = 0; from <= text.size() && query::may_capture(regex, text.size() - from) &&
+                             regex.Match(text, from, text.size(), re2::RE2::UNANCHORED,
+                                         groups.data(), static_cast<int>(groups.size()));) {
     const auto begin = static_cast<std::size_t>(groups[0].data() - text.data());
     const std::size_t end = begin + groups[0].size();
     const std::size_t next = first_character_bytes(std::string_view(text).substr(end));
@@ -221,9 +243,10 @@ Result<Value> replace_matches(const Call& call) {
     ++matches;
     out.append(text, copied, begin - copied);
     copied = end;
-    if (call.name == "regexReplaceAll") TRY(expand_groups(call.text(2), regex, groups, out));
+    if (call.name == "regexReplaceAll")
+      TRY(expand_groups(call.text(2), regex, groups, reserve, out));
     if (call.name == "regexReplaceAllLiteral") out += call.text(2);
-    TRY(check_size(out.size()));
+    TRY(call.memory.allow(out.size()));
   }
   return call.name == "count" ? Value(matches) : Value(out.append(text, copied));
 }
@@ -248,7 +271,7 @@ Result<Value> align(const Call& call) {
   const std::string& text = call.subject();
   const std::int64_t width = call.number(0);
   if (width < 0) return text;
-  TRY(check_size(static_cast<std::size_t>(width)));
+  TRY(call.memory.allow(static_cast<std::size_t>(width)));
   const std::int64_t size = characters_in(text);
   const std::string padding(static_cast<std::size_t>(std::max<std::int64_t>(width - size, 0)), ' ');
   return call.name == "alignLeft" ? characters(text, 0, width) + padding
@@ -259,7 +282,7 @@ Result<Value> repeat(const Call& call) {
   if (call.number(0) < 0) return invalid("repeat: the count is negative");
   std::string out;
   for (std::int64_t i = 0; i < call.number(0) && !call.subject().empty(); ++i) {
-    TRY(check_size((out += call.subject()).size()));
+    TRY(call.memory.allow((out += call.subject()).size()));
   }
   return out;
 }
@@ -375,7 +398,7 @@ Result<Value> print_formatted(const Call& call) {
     if (flag == "0" && verb != "s" && text->starts_with('-')) at = 1;
     text->insert(at, static_cast<std::size_t>(std::max<std::int64_t>(missing, 0)),
                  flag == "0" ? '0' : ' ');
-    TRY(check_size((out += *text).size()));
+    TRY(call.memory.allow((out += *text).size()));
   }
   if (next < call.values.size()) return invalid("printf: more arguments than verbs");
   return out.append(rest.begin(), rest.end());
@@ -450,7 +473,7 @@ using Node = TemplateNode;
 // ---------------------------------------------------------------- parsing
 
 // Checks the arguments of a call that are known without a line.
-Result<Node> checked_call(Node call) {
+Result<Node> checked_call(Node call, net::MemoryMeter& memory) {
   const std::string_view parameters = call.function->parameters;
   const bool variadic = parameters.ends_with('*');
   const std::size_t needed = parameters.size() - (variadic ? 1 : 0);
@@ -468,9 +491,9 @@ Result<Node> checked_call(Node call) {
     if (re2::RE2::FullMatch(*text, kFormat)) return call;
     return invalid("printf supports only %s, %v, %d and %f, with a width and a precision");
   }
-  call.regex = std::make_shared<const re2::RE2>(*text, re2::RE2::Quiet);
-  if (call.regex->ok()) return call;
-  return invalid("this is not a regular expression: " + call.regex->error());
+  TRY_ASSIGN(regex, compile_regex(*text, memory));
+  call.regex = std::move(regex);
+  return call;
 }
 
 // The words between {{ and }}.
@@ -511,7 +534,7 @@ class ActionParser {
       call.children.push_back(std::move(argument));
     }
     if (piped) call.children.push_back(*std::move(piped));
-    return checked_call(std::move(call));
+    return checked_call(std::move(call), in_.memory());
   }
 
   Result<Node> read_operand() {
@@ -548,7 +571,7 @@ class ActionParser {
 // Text, and the actions in it.
 class TemplateParser {
  public:
-  explicit TemplateParser(std::string_view text) : rest_(text) {}
+  TemplateParser(std::string_view text, net::MemoryMeter& memory) : rest_(text), memory_(memory) {}
 
   Result<Node> run() {
     TRY_ASSIGN(root, read_sequence(0));
@@ -567,7 +590,7 @@ class TemplateParser {
       sequence.children.push_back({.kind = Node::Kind::kConstant, .value = take_text()});
       if (rest_.empty()) return sequence;
       TRY_ASSIGN(action, take_action());
-      LogqlScanner in(action);
+      LogqlScanner in(action, memory_);
       // A comment.
       if (in.at_end() && action.contains("/*")) continue;
       if (in.take_word("else") || in.take_word("end")) {
@@ -593,7 +616,7 @@ class TemplateParser {
     node.children.push_back(std::move(condition));
     TRY_ASSIGN(branch, read_sequence(depth));
     node.children.push_back(std::move(branch));
-    LogqlScanner closing(closing_);
+    LogqlScanner closing(closing_, memory_);
     const bool has_else = closing.take_word("else");
     const bool chained = has_else && closing.take_word("if");
     if (has_else && !chained && !closing.at_end()) return invalid("only 'if' may follow 'else'");
@@ -633,6 +656,7 @@ class TemplateParser {
   }
 
   std::string_view rest_;
+  net::MemoryMeter& memory_;
   // The `else` or `end` at which read_sequence() stopped. Empty at the end of the text.
   std::string_view closing_;
 };
@@ -641,29 +665,35 @@ class TemplateParser {
 
 struct Renderer {
   std::string_view line;
-  const LokiLabels& labels;
+  RenderMemory memory;
+
+  [[nodiscard]] Renderer holding(std::size_t bytes) const {
+    return {.line = line, .memory = memory.with(bytes)};
+  }
 
   [[nodiscard]] Result<Value> value_of(const Node& node) const {
     switch (node.kind) {
       case Node::Kind::kConstant:
         return node.value;
       case Node::Kind::kLabel:
-        return std::string(labels.get(node.name));
+        return std::string(memory.labels.get(node.name));
       case Node::Kind::kLine:
         return std::string(line);
       case Node::Kind::kCall:
         return call(node);
       case Node::Kind::kIf: {
         TRY_ASSIGN(condition, value_of(node.children[0]));
-        return value_of(node.children[is_true(condition) ? 1 : 2]);
+        // The condition may be a long text, which the branch does not need.
+        const bool holds = is_true(std::exchange(condition, false));
+        return value_of(node.children[holds ? 1 : 2]);
       }
       case Node::Kind::kSequence:
         break;
     }
     std::string out;
     for (const Node& child : node.children) {
-      TRY_ASSIGN(value, value_of(child));
-      TRY(check_size((out += printed(value)).size()));
+      TRY_ASSIGN(value, holding(out.size()).value_of(child));
+      TRY(memory.allow((out += printed(value)).size()));
     }
     return out;
   }
@@ -673,7 +703,7 @@ struct Renderer {
     std::vector<Value> values;
     std::size_t bytes = 0;
     for (const Node& child : node.children) {
-      TRY_ASSIGN(value, value_of(child));
+      TRY_ASSIGN(value, holding(bytes).value_of(child));
       if (function.run == nullptr && is_true(value) == (node.name == "or")) return value;
       const char type =
           function.parameters[std::min(values.size(), function.parameters.size() - 1)];
@@ -683,18 +713,21 @@ struct Renderer {
         return invalid(
             fmt::format("argument {} of {} has the wrong type", values.size() + 1, node.name));
       }
-      if (text != nullptr) TRY(check_size(bytes += text->size()));
+      if (text != nullptr) TRY(memory.allow(bytes += text->size()));
       values.push_back(std::move(value));
     }
     if (function.run == nullptr) return std::move(values.back());
-    return function.run({.name = node.name, .values = values, .regex = node.regex.get()});
+    return function.run({.name = node.name,
+                         .values = values,
+                         .regex = node.regex.get(),
+                         .memory = memory.with(bytes)});
   }
 };
 
 }  // namespace
 
-Result<LogqlTemplate> LogqlTemplate::parse(std::string_view text) {
-  TRY_ASSIGN(root, TemplateParser(text).run());
+Result<LogqlTemplate> LogqlTemplate::parse(std::string_view text, net::MemoryMeter& memory) {
+  TRY_ASSIGN(root, TemplateParser(text, memory).run());
   LogqlTemplate parsed;
   parsed.root_ = std::make_shared<const TemplateNode>(std::move(root));
   return parsed;
@@ -702,7 +735,7 @@ Result<LogqlTemplate> LogqlTemplate::parse(std::string_view text) {
 
 Result<std::string> LogqlTemplate::render(std::string_view line, const LokiLabels& labels,
                                           std::size_t& formatted_bytes) const {
-  const Renderer renderer{.line = line, .labels = labels};
+  const Renderer renderer{.line = line, .memory = {.labels = labels, .held = formatted_bytes}};
   TRY_ASSIGN(value, renderer.value_of(*root_));
   auto& text = std::get<std::string>(value);
   TRY(check_size(formatted_bytes += text.size()));
@@ -710,7 +743,9 @@ Result<std::string> LogqlTemplate::render(std::string_view line, const LokiLabel
 }
 
 Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
-                           std::span<const re2::StringPiece> groups, std::string& out) {
+                           std::span<const re2::StringPiece> groups,
+                           const std::function<Result<void>(std::size_t)>& reserve,
+                           std::string& out) {
   static const re2::RE2 kReference(R"(\$(?:(\w+)|\{(\w+)\}))");
   re2::StringPiece rest(text.data(), text.size());
   while (!rest.empty()) {
@@ -729,6 +764,7 @@ Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
     if (number < 0 || std::cmp_greater_equal(number, groups.size())) continue;
     const re2::StringPiece& group = groups[static_cast<std::size_t>(number)];
     TRY(check_size(out.append(group.begin(), group.end()).size()));
+    TRY(reserve(out.size()));
   }
   return {};
 }

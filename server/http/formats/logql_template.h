@@ -8,11 +8,13 @@
 #include <re2/stringpiece.h>
 
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/loki_labels.h"
 
@@ -27,10 +29,11 @@ struct TemplateNode;
 class LogqlTemplate {
  public:
   // kInvalidArgument names the function or action that is not supported.
-  [[nodiscard]] static Result<LogqlTemplate> parse(std::string_view text);
+  [[nodiscard]] static Result<LogqlTemplate> parse(std::string_view text, net::MemoryMeter& memory);
 
   // Adds the size of the result to `formatted_bytes`. kInvalidArgument if that then exceeds
-  // kFormattedBytesMax, or if a function fails for these labels.
+  // kFormattedBytesMax, or if a function fails for these labels. Also fails as
+  // LokiLabels::reserve().
   [[nodiscard]] Result<std::string> render(std::string_view line, const LokiLabels& labels,
                                            std::size_t& formatted_bytes) const;
 
@@ -40,9 +43,10 @@ class LogqlTemplate {
 
 // Appends `text` to `out`, with $1, ${1}, $name and ${name} replaced by the groups of a match of
 // `pattern`, and $$ by $, as Go's Regexp.Expand does. kInvalidArgument if `out` grows beyond
-// kFormattedBytesMax.
+// kFormattedBytesMax. `reserve` is told each new size of `out`, and may refuse it.
 [[nodiscard]] Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
                                          std::span<const re2::StringPiece> groups,
+                                         const std::function<Result<void>(std::size_t)>& reserve,
                                          std::string& out);
 
 }  // namespace lignum::server::http

@@ -1,6 +1,7 @@
 #include "server/http/formats/loki_labels.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -8,13 +9,26 @@
 
 #include "net/client/client.h"
 #include "net/query/labels.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {
 
 std::string label_name(std::string_view field) { return query::label_name(field); }
 
-LokiLabels::LokiLabels(const ReadRecord& record) {
+Result<void> LokiLabels::reserve(std::size_t bytes) const {
+  // A stage may copy all of them.
+  return memory_->scratch(2 * bytes_ + bytes);
+}
+
+bool LokiLabels::count(std::string_view name, std::string_view value) {
+  bytes_ += sizeof(LokiLabel) + name.size() + value.size();
+  return reserve(0).has_value();
+}
+
+LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory)
+    : memory_(&memory), bytes_(record.value.size()) {
   add("stream", record.stream, LokiLabel::Origin::kStream);
   if (record.level) add("level", level_name(*record.level), LokiLabel::Origin::kRecord);
   add("detected_level", record.level ? level_name(*record.level) : kUnknownLevel,
@@ -32,6 +46,7 @@ const LokiLabel* LokiLabels::find(std::string_view name) const {
 void LokiLabels::add(std::string_view name, std::string_view value, LokiLabel::Origin origin) {
   std::string free(name);
   while (find(free) != nullptr) free += kExtractedSuffix;
+  if (!count(free, value)) return;
   labels_.push_back({.name = std::move(free), .value = std::string(value), .origin = origin});
 }
 
@@ -41,6 +56,7 @@ std::string_view LokiLabels::get(std::string_view name) const {
 }
 
 void LokiLabels::set(std::string_view name, std::string value) {
+  if (!count(name, value)) return;
   const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
   LokiLabel& label =
       found != labels_.end() ? *found : labels_.emplace_back(LokiLabel{.name = std::string(name)});

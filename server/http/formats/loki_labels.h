@@ -2,12 +2,15 @@
 
 // The labels of one line, as Grafana sees them.
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
 
 namespace lignum::server::http {
 
@@ -42,10 +45,15 @@ struct LokiLabel {
 
 // `stream`, `level` if the record has one, `detected_level`, and the fields. If a name is taken,
 // "_extracted" is added to it.
+//
+// The labels and their line count as scratch memory. A label for which that is refused is not set,
+// so the user of the labels must call MemoryMeter::check().
 class LokiLabels {
  public:
   LokiLabels() = default;
-  explicit LokiLabels(const ReadRecord& record);
+  // `memory` outlives the labels and their copies.
+  explicit LokiLabels(const ReadRecord& record,
+                      net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
   [[nodiscard]] const std::vector<LokiLabel>& all() const { return labels_; }
   // Null if there is no such label. The results of both are valid until a label changes.
@@ -62,11 +70,19 @@ class LokiLabels {
   // Sets kErrorLabel and kErrorDetailsLabel.
   void set_error(std::string_view kind, std::string details);
   void erase(std::string_view name);
+  // Charges the labels, their line, and `bytes` that a stage needs in addition.
+  [[nodiscard]] Result<void> reserve(std::size_t bytes) const;
 
  private:
   void add(std::string_view name, std::string_view value, LokiLabel::Origin origin);
 
+  // Counts one more label. Returns false if there is no memory for it.
+  [[nodiscard]] bool count(std::string_view name, std::string_view value);
+
   std::vector<LokiLabel> labels_;
+  net::MemoryMeter* memory_ = &net::MemoryMeter::unlimited();
+  // Of the line and of all labels that were ever set.
+  std::size_t bytes_ = 0;
 };
 
 }  // namespace lignum::server::http

@@ -21,7 +21,7 @@
 
 #include "net/client/client.h"
 #include "net/records/level_words.h"
-#include "net/records/text_line.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/encodings.h"
 #include "server/http/formats/json_body.h"
@@ -43,7 +43,8 @@ constexpr std::int64_t kNsPerSecond = 1'000'000'000;
 // Turns the lines of Loki streams into records.
 class LokiLines {
  public:
-  explicit LokiLines(std::optional<std::string_view> stream) : chosen_stream_(stream) {}
+  LokiLines(std::optional<std::string_view> stream, net::MemoryMeter& memory)
+      : chosen_stream_(stream), records_(memory) {}
 
   void begin_stream(std::vector<Field> labels) {
     labels_ = std::move(labels);
@@ -58,6 +59,7 @@ class LokiLines {
 
   void add(std::optional<std::int64_t> time_ns, std::string_view line,
            std::span<const Field> metadata) {
+    if (!memory().scratch(line.size())) return;
     SentRecord sent{.stream = stream_, .record = {.value = to_bytes(line)}, .time_ns = time_ns};
     if (time_ns) sent.record.time = *time_ns / kNsPerMs;
     add_fields(metadata, sent.record);
@@ -66,7 +68,7 @@ class LokiLines {
       if (label_names_.contains(field.name)) field.name += "_extracted";
     }
     add_fields(labels_, sent.record);
-    if (!sent.record.level) sent.record.level = records::read_line(line, {}).level;
+    if (!sent.record.level) sent.record.level = records_.level_in(line);
     records_.add(std::move(sent));
   }
 
@@ -74,6 +76,7 @@ class LokiLines {
     if (!list.trouble.empty()) records_.refuse(list.trouble, list.lost);
   }
   [[nodiscard]] bool full() const { return records_.full(); }
+  [[nodiscard]] net::MemoryMeter& memory() const { return records_.memory(); }
   [[nodiscard]] Result<SentBatch> take() && { return std::move(records_).take(); }
 
  private:
@@ -117,6 +120,7 @@ std::unexpected<Error> not_a_push() {
 // {app="web", env="a\"b"}. What is not understood becomes the label "labels".
 std::vector<Field> read_labels(std::string_view text, LokiLines& lines) {
   std::vector<Field> labels;
+  if (!lines.memory().scratch(2 * text.size())) return labels;
   LogqlScanner in(text);
   bool understood = in.take("{");
   while (understood && !lines.full() && !in.take("}")) {
@@ -185,7 +189,10 @@ Result<void> read_stream(std::string_view message, LokiLines& lines) {
 // PushRequest { repeated StreamAdapter streams = 1; }
 Result<void> read_protobuf(std::string_view body, LokiLines& lines) {
   const auto block = std::as_bytes(std::span(body));
-  auto message = decompress(Codec::kSnappy, block, kBodyBytesMax);
+  net::MemoryCharge charge(lines.memory());
+  auto message = decompress(Codec::kSnappy, block, kBodyBytesMax,
+                            [&charge](std::size_t bytes) { return charge.set(bytes); });
+  TRY(lines.memory().check());
   if (!message) {
     const Errc code = message.error().code();
     return fail(code == Errc::kTooLarge ? code : Errc::kInvalidArgument,
@@ -256,7 +263,7 @@ void read_value(const json::value& value, LokiLines& lines) {
 }
 
 Result<void> read_json(std::string_view body, LokiLines& lines) {
-  TRY_ASSIGN(parsed, JsonBody::parse(body));
+  TRY_ASSIGN(parsed, JsonBody::parse(body, lines.memory()));
   if (parsed.root().get_object().empty()) {
     return fail(Errc::kInvalidArgument,
                 "the JSON is not a push request of Loki: it has no member 'streams'");
@@ -264,6 +271,7 @@ Result<void> read_json(std::string_view body, LokiLines& lines) {
   const PartList streams = part_list(parsed.root(), "", {"streams"}, {});
   lines.refuse(streams);
   for (const json::value& stream : streams.parts) {
+    if (lines.full()) return {};
     const PartList values =
         part_list(stream, "streams", {"values", "entries"}, {"stream", "labels"});
     lines.refuse(values);
@@ -279,8 +287,8 @@ Result<void> read_json(std::string_view body, LokiLines& lines) {
 }  // namespace
 
 Result<SentBatch> read_loki_push(std::string_view body, Encoding encoding,
-                                 std::optional<std::string_view> stream) {
-  LokiLines lines(stream);
+                                 std::optional<std::string_view> stream, net::MemoryMeter& memory) {
+  LokiLines lines(stream, memory);
   TRY(encoding == Encoding::kJson ? read_json(body, lines) : read_protobuf(body, lines));
   return std::move(lines).take();
 }

@@ -18,12 +18,14 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/encodings.h"
 #include "server/http/formats/logql_parsers.h"
 #include "server/http/formats/logql_scanner.h"
 #include "server/http/formats/logql_stages.h"
 #include "server/http/formats/loki_labels.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server::http {
 
@@ -61,7 +63,37 @@ std::vector<DetectedField> listed(Fields fields) {
 
 }  // namespace
 
-std::vector<DetectedField> detected_fields(std::span<const LokiRow> rows) {
+std::size_t reply_memory(std::string_view text) {
+  constexpr std::size_t kNodeBytes = 80;
+  return kNodeBytes + text.size() + 2 * escaped_size(text);
+}
+
+std::size_t reply_memory(const LokiLine& line) {
+  std::size_t bytes = 2 * sizeof line + reply_memory(line.row.line);
+  for (const LokiLabel& label : line.row.labels.all()) {
+    bytes += reply_memory(label.name) + reply_memory(label.value);
+  }
+  return bytes;
+}
+
+std::size_t reply_memory(const LokiSeries& series) {
+  constexpr std::size_t kPointText = 44;
+  // Numbers are written without an exponent.
+  constexpr std::size_t kLongPointText = 360;
+  std::size_t bytes = 2 * sizeof series;
+  for (const Field& label : series.labels) {
+    bytes += reply_memory(label.name) + reply_memory(label.value);
+  }
+  for (const LokiPoint& point : series.points) {
+    const double size = std::abs(point.value);
+    const bool is_short = size == 0 || (size > 1e-9 && size < 1e20);
+    bytes += 2 * (is_short ? kPointText : kLongPointText);
+  }
+  return bytes;
+}
+
+Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows,
+                                                   net::MemoryMeter& memory) {
   const auto json = json_stage({});
   const LokiStage logfmt = logfmt_stage({}, {.strict = true});
   Fields fields;
@@ -73,10 +105,12 @@ std::vector<DetectedField> detected_fields(std::span<const LokiRow> rows) {
       const bool parsed = label.origin == LokiLabel::Origin::kParsed;
       if (label.origin == LokiLabel::Origin::kStream || (parsed && failed)) continue;
       DetectedField& field = fields[label.name];
-      field.values.insert(label.value);
+      if (field.values.empty()) TRY(memory.add(3 * sizeof field + reply_memory(label.name)));
+      if (field.values.insert(label.value).second) TRY(memory.add(reply_memory(label.value)));
       if (parsed) field.parser = is_json ? "json" : "logfmt";
     }
   }
+  TRY(memory.check());
   return listed(std::move(fields));
 }
 
@@ -133,7 +167,6 @@ std::string stream_labels(const LokiLine& line, LabelStyle style) {
 }
 
 void add_value(const LokiLine& line, LabelStyle style, std::string& values) {
-  if (!values.empty()) values += ',';
   fmt::format_to(std::back_inserter(values), "[\"{}\",", line.time);
   append_json(line.row.line, values);
   if (style == LabelStyle::kCategorized) {
@@ -185,14 +218,16 @@ void add_texts(std::span<const std::string> texts, std::string& out) {
 // A JSON list of the streams, each with its lines.
 std::string streams_of(std::span<const LokiLine> lines, LabelStyle style) {
   // By the labels, as JSON.
-  std::map<std::string, std::string> streams;
-  for (const LokiLine& line : lines) add_value(line, style, streams[stream_labels(line, style)]);
+  std::map<std::string, std::vector<const LokiLine*>> streams;
+  for (const LokiLine& line : lines) streams[stream_labels(line, style)].push_back(&line);
   std::string result;
   {
     JsonWriter list(result, '[');
-    for (const auto& [labels, values] : streams) {
-      fmt::format_to(std::back_inserter(list.next()), R"({{"stream":{},"values":[{}]}})", labels,
-                     values);
+    for (const auto& [labels, members] : streams) {
+      JsonWriter stream(list.next(), '{');
+      stream.next("stream") += labels;
+      JsonWriter values(stream.next("values"), '[');
+      for (const LokiLine* const line : members) add_value(*line, style, values.next());
     }
   }
   return result;
@@ -203,11 +238,11 @@ std::string_view style_flags(LabelStyle style) {
 }
 
 // `result` is a JSON list. Loki's statistics are left out.
-std::string query_reply(std::string_view result_type, std::string_view flags,
-                        std::string_view result) {
-  return fmt::format(
-      R"({{"status":"success","data":{{{}"resultType":"{}","result":{},"stats":{{}}}}}})", flags,
-      result_type, result);
+std::string query_reply(std::string_view result_type, std::string_view flags, std::string result) {
+  result.insert(0, fmt::format(R"({{"status":"success","data":{{{}"resultType":"{}","result":)",
+                               flags, result_type));
+  result += R"(,"stats":{}}})";
+  return result;
 }
 
 }  // namespace
@@ -218,7 +253,7 @@ std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style) {
 }
 
 std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style) {
-  return fmt::format(R"({{{}"streams":{}}})", style_flags(style), streams_of(lines, style));
+  return fmt::format(R"({{{}"streams":)", style_flags(style)) + streams_of(lines, style) + '}';
 }
 
 std::string loki_live_gap(const Gap& gap, std::int64_t now) {
@@ -243,7 +278,7 @@ std::string loki_matrix(std::span<const LokiSeries> series) {
       for (const LokiPoint& point : one.points) add_point(point, values.next());
     }
   }
-  return query_reply("matrix", "", result);
+  return query_reply("matrix", "", std::move(result));
 }
 
 std::string loki_vector(std::span<const LokiSeries> series) {
@@ -257,19 +292,19 @@ std::string loki_vector(std::span<const LokiSeries> series) {
       add_point(one.points.back(), object.next("value"));
     }
   }
-  return query_reply("vector", "", result);
+  return query_reply("vector", "", std::move(result));
 }
 
 std::string loki_scalar(const LokiPoint& point) {
   std::string result;
   add_point(point, result);
-  return query_reply("scalar", "", result);
+  return query_reply("scalar", "", std::move(result));
 }
 
 std::string loki_names(std::span<const std::string> names) {
   std::string out = R"({"status":"success","data":)";
   add_texts(names, out);
-  return out + '}';
+  return std::move(out) + '}';
 }
 
 std::string loki_series(std::span<const std::vector<Field>> series) {
@@ -278,7 +313,7 @@ std::string loki_series(std::span<const std::vector<Field>> series) {
     JsonWriter list(out, '[');
     for (const std::vector<Field>& labels : series) add_labels(labels, list.next());
   }
-  return out + '}';
+  return std::move(out) + '}';
 }
 
 std::string loki_stats(const LokiStats& stats) {
@@ -296,7 +331,7 @@ std::string loki_detected_labels(std::span<const DetectedField> labels) {
       object.next("cardinality") += std::to_string(label.values.size());
     }
   }
-  return out + '}';
+  return std::move(out) + '}';
 }
 
 std::string loki_detected_fields(std::span<const DetectedField> fields) {
@@ -312,13 +347,13 @@ std::string loki_detected_fields(std::span<const DetectedField> fields) {
       object.next("parsers") += field.parser.empty() ? "null" : "[\"" + field.parser + "\"]";
     }
   }
-  return out + '}';
+  return std::move(out) + '}';
 }
 
 std::string loki_detected_values(std::span<const std::string> values) {
   std::string out = R"({"values":)";
   add_texts(values, out);
-  return out + '}';
+  return std::move(out) + '}';
 }
 
 std::string loki_build_info(std::string_view version) {
@@ -339,7 +374,7 @@ std::string loki_with_warnings(std::string reply, const std::set<std::string>& w
   reply.back() = ',';
   reply += R"("warnings":)";
   add_texts(std::vector(warnings.begin(), warnings.end()), reply);
-  return reply + '}';
+  return std::move(reply) + '}';
 }
 
 std::string loki_error(const Error& error) {

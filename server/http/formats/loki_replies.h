@@ -5,6 +5,7 @@
 // Pure. https://grafana.com/docs/loki/latest/reference/loki-http-api/ describes them. Lines have
 // one label, `stream`. The level and the fields of a record are structured metadata.
 
+#include <cstddef>
 #include <cstdint>
 #include <set>
 #include <span>
@@ -13,6 +14,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/formats/logql_stages.h"
@@ -30,8 +32,10 @@ struct DetectedField {
   std::string parser;
 };
 
-// All labels, and those that `| json` or `| logfmt` find.
-[[nodiscard]] std::vector<DetectedField> detected_fields(std::span<const LokiRow> rows);
+// All labels, and those that `| json` or `| logfmt` find. They are charged to `memory` until the
+// request ends; fails as MemoryMeter::add().
+[[nodiscard]] Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows,
+                                                                 net::MemoryMeter& memory);
 
 struct LokiLine {
   // In nanoseconds since 1970.
@@ -62,6 +66,13 @@ struct LokiSeries {
   std::vector<Field> labels;
   std::vector<LokiPoint> points;
 };
+
+// Estimates of the memory that a name or value, a line or a series takes: once in a container, and
+// in a reply while that grows.
+[[nodiscard]] std::size_t reply_memory(std::string_view text);
+[[nodiscard]] std::size_t reply_memory(const LokiLine& line);
+[[nodiscard]] std::size_t reply_memory(const LokiSeries& series);
+
 // The reply to `query_range` and `index/volume_range` for numbers.
 [[nodiscard]] std::string loki_matrix(std::span<const LokiSeries> series);
 // The reply to `query` and `index/volume`: the last point of each series.

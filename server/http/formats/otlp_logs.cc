@@ -20,6 +20,7 @@
 #include "net/client/client.h"
 #include "net/records/level_words.h"
 #include "net/records/member_roles.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/encodings.h"
 #include "server/http/formats/json_body.h"
@@ -98,6 +99,8 @@ class ProtobufDecoder {
   }
 
   void read_record(std::string_view message) {
+    // Ids become hexadecimal, and a damaged record base64.
+    if (!records_.memory().scratch(3 * message.size())) return;
     OtlpLogRecord log;
     WireReader in(message);
     while (in.next()) {
@@ -124,7 +127,7 @@ class ProtobufDecoder {
         log.severity_text = in.bytes();
         break;
       case 5:
-        log.body = otlp_text(in.bytes());
+        log.body = otlp_text(in.bytes(), records_.memory());
         break;
       case 6:
         add_attribute(in.bytes(), log.attributes);
@@ -166,7 +169,8 @@ class ProtobufDecoder {
       if (in.field() == 1) name = in.bytes();
       if (in.field() == 2) value = in.bytes();
     }
-    records_.add_attribute(name, in.damaged() ? base64(pair) : otlp_text(value), fields);
+    records_.add_attribute(name, in.damaged() ? base64(pair) : otlp_text(value, records_.memory()),
+                           fields);
   }
 
   OtlpRecords& records_;
@@ -383,10 +387,9 @@ class JsonDecoder {
 // there is no body, a member such as `message` is the body. Unknown members outside of log records
 // are ignored, as the specification demands, unless they are lists that may have records.
 //
-// kInvalidArgument if the body is not a JSON object, or an object has a member twice; kTooLarge if
-// it needs too much memory.
+// kInvalidArgument if the body is not a JSON object, or an object has a member twice.
 Result<void> read_otlp_json(std::string_view body, OtlpRecords& records) {
-  TRY_ASSIGN(parsed, JsonBody::parse(body));
+  TRY_ASSIGN(parsed, JsonBody::parse(body, records.memory()));
   JsonDecoder(records).read(parsed.root());
   return {};
 }
@@ -434,8 +437,8 @@ std::string number_and_text(std::uint64_t number, std::string_view text) {
 }  // namespace
 
 Result<SentBatch> read_otlp_logs(std::string_view body, Encoding encoding,
-                                 std::optional<std::string_view> stream) {
-  OtlpRecords records(stream);
+                                 std::optional<std::string_view> stream, net::MemoryMeter& memory) {
+  OtlpRecords records(stream, memory);
   TRY(encoding == Encoding::kJson ? read_otlp_json(body, records)
                                   : read_otlp_protobuf(body, records));
   return std::move(records).take();

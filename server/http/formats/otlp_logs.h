@@ -10,16 +10,18 @@
 #include <string>
 #include <string_view>
 
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/sent_record.h"
 
 namespace lignum::server::http {
 
 // Decodes a request. `stream`, a valid name, is used for all records; without it each resource's
-// service.name is. kInvalidArgument if the body is in another format, and kTooLarge if its records
-// need too much memory. A single attribute that is damaged is kept as it was sent.
-[[nodiscard]] Result<SentBatch> read_otlp_logs(std::string_view body, Encoding encoding,
-                                               std::optional<std::string_view> stream);
+// service.name is. kInvalidArgument if the body is in another format. Charges `memory` as
+// SentRecords does, and fails with it. A single attribute that is damaged is kept as it was sent.
+[[nodiscard]] Result<SentBatch> read_otlp_logs(
+    std::string_view body, Encoding encoding, std::optional<std::string_view> stream,
+    net::MemoryMeter& memory = net::MemoryMeter::unlimited());
 
 // The body of a reply with status 200. It has a partial_success if a part of the request was not
 // understood (SentBatch).

@@ -11,7 +11,6 @@
 
 #include "net/client/client.h"
 #include "net/records/level_words.h"
-#include "net/records/text_line.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/formats/sent_record.h"
@@ -84,7 +83,7 @@ void OtlpRecords::add(OtlpLogRecord log) {
   // Fluent Bit sends the level that it has parsed as an attribute.
   if (!record.level) record.level = take_level(record.fields);
   // A collector that reads files sends their lines without a severity.
-  if (!record.level) record.level = records::read_line(log.body, {}).level;
+  if (!record.level) record.level = records_.level_in(log.body);
   // A name of the level that says no more than the level itself is left out.
   const bool repeats = text_level && level_name(*text_level) == level_name(*record.level);
   const auto add_if_known = [&](std::string_view name, std::string& value) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/formats/sent_record.h"
 
@@ -36,7 +37,8 @@ struct OtlpLogRecord {
 class OtlpRecords {
  public:
   // `stream` is used for all records. Without it, the resource's service.name is.
-  explicit OtlpRecords(std::optional<std::string_view> stream) : chosen_stream_(stream) {}
+  OtlpRecords(std::optional<std::string_view> stream, net::MemoryMeter& memory)
+      : chosen_stream_(stream), records_(memory) {}
 
   void begin_resource(std::vector<Field> attributes);
   // The scope is usually named like the logger: its name becomes otel.scope.name.
@@ -49,6 +51,7 @@ class OtlpRecords {
   // See SentRecords.
   void refuse(std::string why, std::uint64_t records) { records_.refuse(std::move(why), records); }
   [[nodiscard]] bool full() const { return records_.full(); }
+  [[nodiscard]] net::MemoryMeter& memory() const { return records_.memory(); }
   [[nodiscard]] Result<SentBatch> take() &&;
 
  private:

@@ -16,8 +16,10 @@
 #include <string_view>
 #include <utility>
 
+#include "net/wire/memory_meter.h"
 #include "server/http/formats/encodings.h"
 #include "server/http/formats/json_body.h"
+#include "storage/format/utf8.h"
 
 namespace lignum::server::http {
 
@@ -63,63 +65,88 @@ std::string number_text(const WireValue& value) {
   return fmt::format("{}", std::bit_cast<double>(value.number));
 }
 
-void append_value(std::string_view value, std::size_t depth, std::string& out);
+// Writes an AnyValue in protobuf as JSON.
+class WireValueWriter {
+ public:
+  explicit WireValueWriter(net::MemoryMeter& memory) : memory_(memory) {}
 
-void append_array(std::string_view array, std::size_t depth, std::string& out) {
-  out += '[';
-  WireReader in(array);
-  for (bool first = true; in.next(); first = false) {
-    if (!first) out += ',';
-    append_value(in.bytes(), depth, out);
+  std::string text_of(std::string_view bytes) && {
+    append_value(bytes, 0);
+    return std::move(out_);
   }
-  if (in.damaged()) {
-    if (!out.ends_with('[')) out += ',';
-    append_json(base64(array), out);
-  }
-  out += ']';
-}
 
-void append_map(std::string_view map, std::size_t depth, std::string& out) {
-  out += '{';
-  WireReader in(map);
-  for (bool first = true; in.next(); first = false) {
-    std::string_view name;
-    std::string_view value;
-    WireReader pair(in.bytes());
-    while (pair.next()) (pair.field() == 1 ? name : value) = pair.bytes();
-    if (!first) out += ',';
-    append_json(name, out);
-    out += ':';
-    append_value(value, depth, out);
+ private:
+  [[nodiscard]] bool has_room(std::size_t more) {
+    return memory_.scratch(2 * (out_.size() + more)).has_value();
   }
-  if (in.damaged()) {
-    out += out.ends_with('{') ? "\"damaged\":" : ",\"damaged\":";
-    append_json(base64(map), out);
-  }
-  out += '}';
-}
 
-void append_value(std::string_view bytes, std::size_t depth, std::string& out) {
-  const WireValue value(bytes);
-  const bool nested = value.kind == kArray || value.kind == kMap;
-  if (value.damaged || (nested && depth == kDepthMax)) {
-    append_json(base64(bytes), out);
-  } else if (value.kind == kNothing) {
-    out += "null";
-  } else if (value.kind == kString) {
-    append_json(value.bytes, out);
-  } else if (value.kind == kBytes) {
-    append_json(base64(value.bytes), out);
-  } else if (value.kind == kArray) {
-    append_array(value.bytes, depth + 1, out);
-  } else if (value.kind == kMap) {
-    append_map(value.bytes, depth + 1, out);
-  } else if (value.kind == kDouble && !std::isfinite(std::bit_cast<double>(value.number))) {
-    append_json(number_text(value), out);
-  } else {
-    out += number_text(value);
+  void append_text(std::string_view text) {
+    if (has_room(escaped_size(text))) append_json(text, out_);
   }
-}
+
+  void append_base64(std::string_view bytes) {
+    if (has_room(2 * bytes.size())) append_json(base64(bytes), out_);
+  }
+
+  void append_array(std::string_view array, std::size_t depth) {
+    out_ += '[';
+    WireReader in(array);
+    for (bool first = true; has_room(0) && in.next(); first = false) {
+      if (!first) out_ += ',';
+      append_value(in.bytes(), depth);
+    }
+    if (in.damaged()) {
+      if (!out_.ends_with('[')) out_ += ',';
+      append_base64(array);
+    }
+    out_ += ']';
+  }
+
+  void append_map(std::string_view map, std::size_t depth) {
+    out_ += '{';
+    WireReader in(map);
+    for (bool first = true; has_room(0) && in.next(); first = false) {
+      std::string_view name;
+      std::string_view value;
+      WireReader pair(in.bytes());
+      while (pair.next()) (pair.field() == 1 ? name : value) = pair.bytes();
+      if (!first) out_ += ',';
+      append_text(name);
+      out_ += ':';
+      append_value(value, depth);
+    }
+    if (in.damaged()) {
+      out_ += out_.ends_with('{') ? "\"damaged\":" : ",\"damaged\":";
+      append_base64(map);
+    }
+    out_ += '}';
+  }
+
+  void append_value(std::string_view bytes, std::size_t depth) {
+    const WireValue value(bytes);
+    const bool nested = value.kind == kArray || value.kind == kMap;
+    if (value.damaged || (nested && depth == kDepthMax)) {
+      append_base64(bytes);
+    } else if (value.kind == kNothing) {
+      out_ += "null";
+    } else if (value.kind == kString) {
+      append_text(value.bytes);
+    } else if (value.kind == kBytes) {
+      append_base64(value.bytes);
+    } else if (value.kind == kArray) {
+      append_array(value.bytes, depth + 1);
+    } else if (value.kind == kMap) {
+      append_map(value.bytes, depth + 1);
+    } else if (value.kind == kDouble && !std::isfinite(std::bit_cast<double>(value.number))) {
+      append_text(number_text(value));
+    } else {
+      out_ += number_text(value);
+    }
+  }
+
+  net::MemoryMeter& memory_;
+  std::string out_;
+};
 
 // ---------------------------------------------------------------- JSON
 
@@ -222,7 +249,8 @@ void append_value(const json::value& value, std::size_t depth, std::string& out)
 
 }  // namespace
 
-std::string otlp_text(std::string_view bytes) {
+std::string otlp_text(std::string_view bytes, net::MemoryMeter& memory) {
+  if (!memory.scratch(2 * bytes.size())) return "";
   const WireValue value(bytes);
   if (value.damaged) return base64(bytes);
   switch (value.kind) {
@@ -233,11 +261,8 @@ std::string otlp_text(std::string_view bytes) {
     case kBytes:
       return base64(value.bytes);
     case kArray:
-    case kMap: {
-      std::string out;
-      append_value(bytes, 0, out);
-      return out;
-    }
+    case kMap:
+      return WireValueWriter(memory).text_of(bytes);
     default:
       return number_text(value);
   }

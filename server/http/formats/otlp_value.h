@@ -10,10 +10,13 @@
 #include <string>
 #include <string_view>
 
+#include "net/wire/memory_meter.h"
+
 namespace lignum::server::http {
 
-// `value` is a protobuf message.
-[[nodiscard]] std::string otlp_text(std::string_view value);
+// `value` is a protobuf message. Its text may be 40 times as long, and counts as scratch memory;
+// it is incomplete if that is refused.
+[[nodiscard]] std::string otlp_text(std::string_view value, net::MemoryMeter& memory);
 // `value` is an object such as {"stringValue":"web1"}.
 [[nodiscard]] std::string otlp_text(const boost::json::value& value);
 

@@ -1,7 +1,6 @@
 #include "server/http/formats/sent_record.h"
 
-#include <fmt/format.h>
-
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -12,20 +11,28 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/records/text_line.h"
 #include "raft/base/error.h"
 #include "server/meta/stream_settings.h"
 #include "storage/format/level.h"
+#include "storage/format/record_batch.h"
 
 namespace lignum::server::http {
 
-bool SentRecords::spend(std::size_t bytes) {
-  if (!full()) bytes_ += bytes;
-  return !full();
+std::size_t memory_of(const Record& record) {
+  std::size_t bytes = record.value.size() + (record.key ? record.key->size() : 0);
+  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
+  // Every part repeats the fields, which may be three quarters of it.
+  const bool has_large_fields = bytes - record.value.size() > kRecordBytesMax / 8;
+  const std::size_t copies = bytes < kRecordBytesMax / 2 ? 2 : has_large_fields ? 9 : 3;
+  // A vector that grows has room for twice as many elements.
+  return 2 * sizeof(SentRecord) + record.fields.capacity() * sizeof(Field) + copies * bytes;
 }
 
 void SentRecords::add_field(std::string_view name, std::string value, std::vector<Field>& fields) {
-  // A vector that grows has room for twice as many elements.
-  if (!spend(2 * sizeof(Field) + name.size() + value.size())) return;
+  const std::size_t bytes = 2 * sizeof(Field) + name.size() + value.size();
+  if (full() || !charge_.add(bytes)) return;
+  field_bytes_ += bytes;
   fields.push_back({.name = std::string(name), .value = std::move(value)});
 }
 
@@ -37,7 +44,10 @@ void SentRecords::add_fields(std::span<const Field> more, std::vector<Field>& fi
 }
 
 void SentRecords::add(SentRecord record) {
-  if (!spend(2 * sizeof(SentRecord) + record.stream.size() + record.record.value.size())) return;
+  // Its fields are charged already, and so are those of its stream or resource.
+  const std::size_t bytes = record.stream.size() + memory_of(record.record);
+  const std::size_t charged = std::min(bytes, std::exchange(field_bytes_, 0));
+  if (full() || !charge_.add(bytes - charged)) return;
   for (Field& field : record.record.fields) {
     if (field.name == kLevelHeader) field.name += '_';
   }
@@ -50,15 +60,16 @@ void SentRecords::refuse(std::string why, std::uint64_t records) {
   if (batch_.trouble.empty()) batch_.trouble = std::move(why);
 }
 
+std::optional<Level> SentRecords::level_in(std::string_view line) {
+  if (!memory().scratch(records::parser_bytes(line))) return std::nullopt;
+  return records::read_line(line, {}).level;
+}
+
 Result<SentBatch> SentRecords::take() && {
-  if (full()) {
-    return fail(Errc::kTooLarge,
-                fmt::format("the records of this request need more than {} MiB of memory; send "
-                            "fewer records in one request",
-                            kBytesMax >> 20U));
-  }
+  TRY(memory().check());
   const bool nothing = batch_.records.empty() && !batch_.trouble.empty();
   if (nothing) return fail(Errc::kInvalidArgument, batch_.trouble);
+  charge_.keep();
   return std::move(batch_);
 }
 

@@ -11,7 +11,9 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "storage/format/level.h"
 
 namespace lignum::server::http {
 
@@ -36,11 +38,16 @@ struct SentBatch {
   std::string trouble;
 };
 
-// Collects the records of one request, and limits the memory that they take. A small body can
+// The memory of a record until it is appended: the record, its parts if it is too large for one,
+// and its bytes in a batch.
+[[nodiscard]] std::size_t memory_of(const Record& record);
+
+// Collects the records of one request, and charges the memory that they take. A small body can
 // stand for many records: each of them has the attributes that the body has once.
 class SentRecords {
  public:
-  static constexpr std::size_t kBytesMax = std::size_t{256} << 20;
+  // `memory` outlives this object.
+  explicit SentRecords(net::MemoryMeter& memory) : charge_(memory) {}
 
   // Adds to the fields of a record that is not complete yet.
   void add_field(std::string_view name, std::string value, std::vector<Field>& fields);
@@ -50,17 +57,21 @@ class SentRecords {
   // A part of the request was not understood. `records`: how many records it may have had.
   void refuse(std::string why, std::uint64_t records);
 
-  // True if the limit is reached. From then on nothing is added, and take() fails.
-  [[nodiscard]] bool full() const { return bytes_ > kBytesMax; }
-  // kTooLarge if the limit is reached; kInvalidArgument if a part was refused and there is no
-  // record.
+  // The level that a line shows, if it shows one.
+  [[nodiscard]] std::optional<Level> level_in(std::string_view line);
+
+  // True if memory was refused. From then on nothing is added, and take() fails.
+  [[nodiscard]] bool full() const { return !memory().check(); }
+  [[nodiscard]] net::MemoryMeter& memory() const { return charge_.meter(); }
+  // Fails as MemoryMeter::check(); kInvalidArgument if a part was refused and there is no record.
+  // The records stay charged until the request ends.
   [[nodiscard]] Result<SentBatch> take() &&;
 
  private:
-  [[nodiscard]] bool spend(std::size_t bytes);
-
   SentBatch batch_;
-  std::size_t bytes_ = 0;
+  net::MemoryCharge charge_;
+  // Of the fields that were added since the last record.
+  std::size_t field_bytes_ = 0;
 };
 
 // Makes the name of a stream from any text: characters that a name cannot have become '-', and what

@@ -138,6 +138,8 @@ class Reader : public Fields<Reader> {
       : Fields(version), bytes_(std::move(bytes)), cursor_(bytes_.bytes()) {}
 
   [[nodiscard]] bool ok() const { return ok_; }
+  // The elements of all arrays so far.
+  [[nodiscard]] std::size_t elements() const { return elements_; }
   // The bytes that were not read yet.
   [[nodiscard]] Payload rest() const {
     return bytes_.slice(cursor_.position(), cursor_.remaining());

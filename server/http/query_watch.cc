@@ -1,0 +1,69 @@
+#include "server/http/query_watch.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <utility>
+
+#include "net/reading/pause.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "server/http/exchange.h"
+#include "server/service/dispatch.h"
+#include "server/service/rates.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+constexpr std::chrono::milliseconds kQueryPollEvery{100};
+
+}  // namespace
+
+QueryWatch::QueryWatch(const ServiceContext& node, Exchange& exchange,
+                       std::chrono::milliseconds time_limit)
+    : node_(node),
+      exchange_(exchange),
+      time_limit_(time_limit),
+      guard_([this] { return check(); }) {}
+
+// NOLINTNEXTLINE(bugprone-exception-escape): only a failed allocation could throw here
+QueryWatch::~QueryWatch() {
+  if (guard_.work() > work_) charge();
+}
+
+const Result<void>& QueryWatch::poll() {
+  const Clock::time_point now = Clock::now();
+  if (now < poll_at_) return guard_.status();
+  poll_at_ = now + kQueryPollEvery;
+  return guard_.poll();
+}
+
+std::int64_t QueryWatch::charge() {
+  const std::int64_t before_us = std::exchange(cpu_us_, node_.thread_cpu_us());
+  if (std::exchange(work_, guard_.work()) == guard_.work()) return 0;
+  return charge_search_cpu(node_, account(), cpu_us_ - before_us);
+}
+
+Result<void> QueryWatch::check() {
+  const Clock::time_point resume_at = Clock::now() + std::chrono::microseconds(charge());
+  while (exchange_.is_open()) {
+    const Clock::time_point now = Clock::now();
+    const auto taken = std::chrono::floor<std::chrono::milliseconds>(now - started_);
+    if (!exchange_.has_begun() && taken >= time_limit_) {
+      return fail(Errc::kTimeout,
+                  fmt::format("the query took longer than limits.query_time ({}); choose a shorter "
+                              "time range or a simpler query",
+                              exact_period(time_limit_)));
+    }
+    if (now >= resume_at) return {};
+    pause_for(
+        std::min(kQueryPollEvery, std::chrono::ceil<std::chrono::milliseconds>(resume_at - now)));
+  }
+  return fail(Errc::kShuttingDown,
+              "the node stopped before the answer was complete; ask another node");
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,59 @@
+#pragma once
+
+// Ends the work of an HTTP handler on a query when its client has left or its time is up.
+//
+// A handler matches records itself: it filters the batches that the nodes return, and runs the
+// stages of LogQL. The watch interrupts that, too (net/query/match_guard.h), and holds it to the
+// user's --search-cpu.
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+
+#include "net/query/match_guard.h"
+#include "raft/base/error.h"
+#include "server/http/exchange.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server::http {
+
+// Created, used and destroyed by the thread of one handler.
+class QueryWatch {
+ public:
+  // `time_limit` is limits.query_time. It applies until the reply begins, so not to records that
+  // are sent as they are found. Node and exchange must outlive the watch.
+  QueryWatch(const ServiceContext& node, Exchange& exchange, std::chrono::milliseconds time_limit);
+  ~QueryWatch();
+  QueryWatch(const QueryWatch&) = delete;
+  QueryWatch& operator=(const QueryWatch&) = delete;
+
+  // The name of the account that pays for the request.
+  [[nodiscard]] const std::string& account() const { return exchange_.account().name; }
+  // After an error, all results of matching are arbitrary. kTimeout names limits.query_time,
+  // kShuttingDown means that the client has left or the node stops, and kInvalidArgument that a
+  // pattern is too expensive.
+  [[nodiscard]] const Result<void>& status() const { return guard_.status(); }
+  // Like status(), but looks at the clock and the connection first if that is due. Blocks while the
+  // user is above its --search-cpu.
+  [[nodiscard]] const Result<void>& poll();
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  [[nodiscard]] Result<void> check();
+  // Charges the CPU time since the last call, if anything was matched in it. Returns the µs for
+  // which the user must wait.
+  std::int64_t charge();
+
+  const ServiceContext& node_;
+  Exchange& exchange_;
+  const std::chrono::milliseconds time_limit_;
+  const Clock::time_point started_ = Clock::now();
+  Clock::time_point poll_at_ = started_;
+  // At the last charge().
+  std::int64_t cpu_us_ = node_.thread_cpu_us();
+  std::uint64_t work_ = 0;
+  query::MatchGuard guard_;
+};
+
+}  // namespace lignum::server::http

@@ -1,0 +1,99 @@
+#include "server/service/search.h"
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "net/query/match_guard.h"
+#include "net/query/query.h"
+#include "net/wire/budget.h"
+#include "net/wire/searches.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "server/search/judges.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/service/rates.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+std::shared_ptr<Search> Search::of(const ServiceContext& context, const Call& call) {
+  return net::is_search(call.request) ? std::make_shared<Search>(context, call) : nullptr;
+}
+
+Search::Search(const ServiceContext& context, const Call& call)
+    : context_(context),
+      account_{.name = search_account(context, call)},
+      cancelled_(call.cancelled),
+      deadline_monotonic_us_(call.deadline_monotonic_us),
+      text_(net::read_in(call.request).query()) {}
+
+Result<void> Search::check() const {
+  if (cancelled_ && *cancelled_) return fail(Errc::kCancelled, "the search was cancelled");
+  if (context_.router.now().monotonic_us < deadline_monotonic_us_) return {};
+  return fail(Errc::kTimeout, "the search did not finish before its deadline; simplify the query");
+}
+
+std::optional<query::Query> Search::query() {
+  const MutexLock lock(mutex_);
+  if (!std::exchange(parsed_, true)) {
+    if (auto parsed = query::Query::parse(text_)) query_ = *std::move(parsed);
+  }
+  return query_;
+}
+
+PooledSearchStep::PooledSearchStep(std::shared_ptr<Search> search,
+                                   std::optional<RecordCounter::Wish> count)
+    : search_(std::move(search)), count_(std::move(count)) {}
+
+bool PooledSearchStep::admit(std::move_only_function<void()> wake) {
+  if (!slot_) {
+    auto grant =
+        search_->context().budgets.searches.acquire(search_->account(), 1, std::move(wake));
+    // Every pool has room for one unit.
+    CHECK(grant.has_value());
+    slot_ = *std::move(grant);
+  }
+  return slot_->ready();
+}
+
+Result<storage::SearchResult> PooledSearchStep::run(storage::SearchPlan& plan) {
+  const auto slot = std::exchange(slot_, std::nullopt);
+  const ServiceContext& context = search_->context();
+  // Steps that were queued before their user ran out of CPU time do as little as they can.
+  slice_us_ = charge_search_cpu(context, search_->account().name, 0) > 0 ? 0 : kSliceUs;
+  const std::int64_t cpu_before_us = context.thread_cpu_us();
+  auto result = run_guarded(plan);
+  charge_search_cpu(context, search_->account().name, context.thread_cpu_us() - cpu_before_us);
+  return result;
+}
+
+Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan& plan) {
+  query::MatchGuard guard([this] { return search_->check(); });
+  TRY(guard.poll());
+  const std::optional<query::Query> query = search_->query();
+  // The client applies the query anyway.
+  if (!query) return storage::SearchResult();
+  RecordFilter filter(*query);
+  std::optional<RecordCounter> counter;
+  judge_ = &filter;
+  if (count_) judge_ = &counter.emplace(*query, *count_);
+  storage::SearchResult result = plan();
+  judge_ = nullptr;
+  TRY(guard.status());
+  if (counter) counts_ = counter->take_counts();
+  return result;
+}
+
+bool PooledSearchStep::full() const {
+  if (!query::may_continue(0)) return true;
+  const std::int64_t now_us = search_->context().router.now().monotonic_us;
+  if (!slice_end_) slice_end_ = now_us + slice_us_;
+  return now_us >= *slice_end_ || judge_->full();
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,103 @@
+#pragma once
+
+// Runs the searches of callers: reads with a query or a count (docs/design/0031-budgets.md).
+//
+// A search proceeds in steps, one for each read of a shard. Each step takes a slot of
+// net::Budgets::searches, is charged to its user's --search-cpu, and stops when its request is
+// cancelled or its deadline passes. Even the query is parsed in the pool: patterns can take long to
+// compile, and a lane must not wait for that.
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "net/client/client.h"
+#include "net/query/query.h"
+#include "net/wire/budget.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/entry.h"
+#include "server/group/search_step.h"
+#include "server/search/judges.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "storage/finder/finder.h"
+#include "storage/log/log.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::server {
+
+// What the steps of one request share. Safe from any thread.
+class Search {
+ public:
+  // Returns null if the call is no search. `context` must outlive the result.
+  [[nodiscard]] static std::shared_ptr<Search> of(const ServiceContext& context, const Call& call);
+
+  Search(const ServiceContext& context, const Call& call);
+
+  [[nodiscard]] const ServiceContext& context() const { return context_; }
+  [[nodiscard]] const net::Account& account() const { return account_; }
+  // As Call::cancelled.
+  [[nodiscard]] const std::shared_ptr<const std::atomic<bool>>& cancelled() const {
+    return cancelled_;
+  }
+  // kCancelled or kTimeout if no client waits for the result any more.
+  [[nodiscard]] Result<void> check() const;
+  // Parses the query at the first call. Returns nothing if this version does not understand it.
+  [[nodiscard]] std::optional<query::Query> query() EXCLUDES(mutex_);
+
+ private:
+  const ServiceContext& context_;
+  const net::Account account_;
+  const std::shared_ptr<const std::atomic<bool>> cancelled_;
+  const std::int64_t deadline_monotonic_us_;
+  const std::string text_;
+  Mutex mutex_;
+  bool parsed_ GUARDED_BY(mutex_) = false;
+  std::optional<query::Query> query_ GUARDED_BY(mutex_);
+};
+
+// One step of a Search, which filters or counts.
+class PooledSearchStep final : public SearchStep {
+ public:
+  // A step ends with the first batch after this time, so that other steps get their turn and the
+  // client sees progress. The simulator's clock stands still during a step.
+  static constexpr std::int64_t kSliceUs = 200'000;
+
+  // Without `count`, the step returns the batches that have a match.
+  PooledSearchStep(std::shared_ptr<Search> search, std::optional<RecordCounter::Wish> count);
+
+  // After run(): what was counted. Null if the step does not count.
+  [[nodiscard]] const Counts* counts() const { return counts_ ? &*counts_ : nullptr; }
+
+  [[nodiscard]] bool admit(std::move_only_function<void()> wake) override;
+  [[nodiscard]] Result<storage::SearchResult> run(storage::SearchPlan& plan) override;
+
+  bool begin(storage::Finder& finder) override { return judge_->begin(finder); }
+  void end() override { judge_->end(); }
+  [[nodiscard]] Need need(const storage::ShardEntry& batch,
+                          const storage::FinderBatch& described) override {
+    return judge_->need(batch, described);
+  }
+  void tally() override { judge_->tally(); }
+  [[nodiscard]] Verdict look(const Entry& batch) override { return judge_->look(batch); }
+  [[nodiscard]] bool full() const override;
+
+ private:
+  [[nodiscard]] Result<storage::SearchResult> run_guarded(storage::SearchPlan& plan);
+
+  const std::shared_ptr<Search> search_;
+  const std::optional<RecordCounter::Wish> count_;
+  std::optional<net::Grant> slot_;
+  std::optional<Counts> counts_;
+  // Only valid during run().
+  storage::BatchJudge* judge_ = nullptr;
+  std::int64_t slice_us_ = 0;
+  // Set by the first full(), so that a step with a slow start still gets somewhere.
+  mutable std::optional<std::int64_t> slice_end_;
+};
+
+}  // namespace lignum::server
