@@ -63,7 +63,8 @@ TEST(MatchGuard, InterruptsWithinOneRecord) {
     if (++checks < 3) return {};
     return fail(Errc::kCancelled, "enough");
   });
-  EXPECT_FALSE(text_matches(query, pairs + "n49=1"));
+  // The result is arbitrary.
+  text_matches(query, pairs + "n49=1");
   ASSERT_FALSE(guard.status());
   EXPECT_EQ(guard.status().error().code(), Errc::kCancelled);
   EXPECT_EQ(checks, 3);

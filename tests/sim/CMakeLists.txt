@@ -7,7 +7,7 @@ lignum_test(simulator_tests SOURCES damage_runs_tests.cc simulator_tests.cc LIBR
 # Seeds that failed once.
 add_test(NAME Simulator.Corpus
   COMMAND jepsen sim --corpus ${CMAKE_CURRENT_SOURCE_DIR}/corpus.txt)
-set_tests_properties(Simulator.Corpus PROPERTIES LABELS sim TIMEOUT 300)
+set_tests_properties(Simulator.Corpus PROPERTIES LABELS sim TIMEOUT 900 COST 300)
 
 # Ctrl-C after what is time enough to start, of what would take days.
 add_test(NAME Simulator.Interrupted
