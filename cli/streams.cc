@@ -176,6 +176,11 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   TRY_ASSIGN(streams, session.client.list_streams());
   Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "CREATED"});
+  if (!streams.empty() && streams.front().unconfirmed) {
+    session.terminal.status(
+        "this list may be out of date: the node cannot reach a leader of group 0; see 'logctl "
+        "cluster status'");
+  }
   session.client.measure_streams(streams);
   for (const StreamDescription& stream : streams) {
     const std::optional<StreamSize> size = size_of(stream);

@@ -175,6 +175,7 @@ bool SimClient::turn_tails() {
 }
 
 void SimClient::turn_tail(SimTail& tail) {
+  tail.reader.scan(world_.now());
   tail.reader.turn(world_.now());
   for (net::TailRequest& request : tail.reader.take_requests()) {
     net::Call call;

@@ -176,7 +176,8 @@ Result<std::unique_ptr<Tail>> ClientShell::tail(TailOptions options) {
 }
 
 Result<std::unique_ptr<Tail>> ClientShell::tail_for(const std::string& user, TailOptions options,
-                                                    const std::string& account) {
+                                                    const std::string& account,
+                                                    const std::function<Result<void>()>& check) {
   CHECK(std::this_thread::get_id() != thread_.get_id());
   TailReader::Options reader{
       .tail = std::move(options),
@@ -190,9 +191,10 @@ Result<std::unique_ptr<Tail>> ClientShell::tail_for(const std::string& user, Tai
     turn();
   });
   // The tail keeps the io_context alive. After the client is destroyed, posted tasks are not run.
-  auto tail = std::make_unique<ClientTail>(
-      state, [this, io = io_, state] { boost::asio::post(*io, [this] { on_tail_asks(); }); });
-  TRY(tail->wait_until_settled());
+  auto tail = std::make_unique<ClientTail>(state, [this, io = io_, state] {
+    boost::asio::post(*io, [this, state] { on_tail_asks(state); });
+  });
+  TRY(tail->wait_until_settled(check));
   return tail;
 }
 

@@ -191,6 +191,8 @@ struct StreamDescription {
   std::vector<Shard> shards;
   // Set only by list_streams: this user has some right on the stream, but may not read it.
   bool unreadable = false;
+  // Set only by list_streams: the node could not confirm that its list is current.
+  bool unconfirmed = false;
   // The topic settings that Kafka clients have set, by name (docs/kafka.md).
   std::map<std::string, std::string> config{};
 };
@@ -304,6 +306,9 @@ struct TailOptions {
   std::optional<CountBy> count = {};
   // Return missing records as a Gap and continue. Otherwise the tail ends with an error.
   bool skip_gaps = false;
+  // For streams that a pattern has selected: leave out a stream that does not exist any more, and
+  // the rest of one that is deleted while it is read. Otherwise the tail ends with kNotFound.
+  bool skip_deleted = false;
   // Limit for the bytes of batches in memory.
   std::size_t buffer_bytes_max = std::size_t{16} << 20;
   // Is told the approximate memory of the tail when that changes: its shards, batches and counts.

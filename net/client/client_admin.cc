@@ -166,6 +166,7 @@ Result<std::vector<StreamDescription>> AskingClient::list_admitted(
     const std::function<Result<void>(const StreamDescription&)>& admit) {
   std::vector<StreamDescription> streams;
   std::string after;
+  bool unconfirmed = false;
   for (bool more = true; more;) {
     wire::Request request;
     request.mutable_list_streams()->set_after(after);
@@ -174,6 +175,13 @@ Result<std::vector<StreamDescription>> AskingClient::list_admitted(
       return std::unexpected(wrong_answer());
     }
     const wire::ListStreamsReply& page = response.list_streams();
+    unconfirmed = unconfirmed || page.unconfirmed();
+    // An empty list could not carry the mark.
+    if (page.unconfirmed() && page.streams().empty()) {
+      return fail(Errc::kUnavailable,
+                  "the node knows no stream, but cannot reach a leader of group 0 to confirm that; "
+                  "see 'logctl cluster status'");
+    }
     for (const wire::StreamInfo& stream : page.streams()) {
       // The names must ascend, or a faulty server could keep this loop running for ever.
       if (stream.name() <= after) {
@@ -181,6 +189,7 @@ Result<std::vector<StreamDescription>> AskingClient::list_admitted(
       }
       after = stream.name();
       TRY(admit(streams.emplace_back(description_of(stream))));
+      streams.back().unconfirmed = unconfirmed;
     }
     more = page.more() && page.streams_size() > 0;
   }

@@ -359,15 +359,19 @@ void ClientShell::learn_streams(const wire::Response& response) {
   }
 }
 
-void ClientShell::on_tail_asks() {
-  std::erase_if(tails_, [](const OpenTail& tail) {
-    const MutexLock lock(tail.state->mutex);
+void ClientShell::on_tail_asks(const std::shared_ptr<TailState>& state) {
+  const auto tail = std::ranges::find(tails_, state, &OpenTail::state);
+  if (tail == tails_.end()) return;
+  const bool abandoned = [&] {
+    const MutexLock lock(state->mutex);
+    return state->abandoned;
+  }();
+  if (abandoned) {
     // Replies to its open requests are ignored.
-    if (tail.state->abandoned) *tail.cancelled = true;
-    return tail.state->abandoned;
-  });
-  for (OpenTail& tail : tails_) {
-    turn_tail(tail, moment_now());
+    *tail->cancelled = true;
+    tails_.erase(tail);
+  } else {
+    turn_tail(*tail, moment_now());
   }
   turn();
 }

@@ -76,9 +76,13 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
   // after `time_limit`. It is dropped if the client is closed before the request has begun.
   void start_call(Call call, std::chrono::microseconds time_limit);
   // tail(), whose requests are for `user`, and whose searches are charged to `account`
-  // (Request.account).
-  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(const std::string& user, TailOptions options,
-                                                       const std::string& account = {});
+  // (Request.account). An error of `check` ends the wait for the start position.
+  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(
+      const std::string& user, TailOptions options, const std::string& account = {},
+      const std::function<Result<void>()>& check = {});
+
+  // The time that the client passes to its cores.
+  [[nodiscard]] static Moment moment_now();
 
  private:
   // A tail, and the next time at which its core must run. Used by the client's thread.
@@ -92,8 +96,6 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
     // As Call::cancelled, for all its searches. Set when the user has destroyed the tail.
     std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);
   };
-
-  [[nodiscard]] static Moment moment_now();
 
   // ---- Called by the user's threads.
   [[nodiscard]] Result<void> add(std::string_view stream, const BorrowedRecord& record,
@@ -118,7 +120,7 @@ class ClientShell final : public AskingClient, private ClientSocket::Events {
   void send_batches(std::vector<SendBatch> sends, Moment now);
   void resolve_for_producer(const std::string& name, Moment now);
   void init_producer(Moment now);
-  void on_tail_asks();
+  void on_tail_asks(const std::shared_ptr<TailState>& state);
   void turn_tail(OpenTail& tail, Moment now);
   void carry_out(ClientCore::Effect effect);
   void arm_timer();

@@ -2,15 +2,40 @@
 
 #include <chrono>
 #include <expected>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "net/client/client.h"
+#include "net/client/client_shell.h"
+#include "net/client/tail_reader.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::net {
+
+namespace {
+
+// The search for the last records applies the filter to many records at once. That may take long,
+// and the client's thread, which serves all other tails and calls, must not wait for the lock.
+TailReader::Options with_unlocked_filter(TailReader::Options options, Mutex& mutex) {
+  TailOptions& tail = options.tail;
+  if (!tail.filter || tail.start.kind != TailStart::Kind::kLast) return options;
+  tail.filter = [&mutex, filter = std::move(tail.filter)](const ReadRecord& record)
+                    REQUIRES(mutex) {
+                      mutex.unlock();
+                      const bool wanted = filter(record);
+                      mutex.lock();
+                      return wanted;
+                    };
+  return options;
+}
+
+}  // namespace
+
+TailState::TailState(TailReader::Options options)
+    : core(with_unlocked_filter(std::move(options), mutex)) {}
 
 ClientTail::~ClientTail() {
   {
@@ -27,16 +52,17 @@ void ClientTail::nudge() {
   }
 }
 
-Result<void> ClientTail::wait_until_settled() {
-  const MutexLock lock(state_->mutex);
-  while (!state_->core.settled()) {
-    state_->changed.wait(state_->mutex);
+Result<void> ClientTail::wait_until_settled(const std::function<Result<void>()>& check) {
+  constexpr std::chrono::milliseconds kCheckEvery{100};
+  while (true) {
+    if (check) TRY(check());
+    const MutexLock lock(state_->mutex);
+    state_->core.scan(ClientShell::moment_now());
+    nudge();
+    if (const std::optional<Error> error = state_->core.error()) return std::unexpected(*error);
+    if (state_->core.settled()) return {};
+    state_->changed.wait_until(state_->mutex, std::chrono::steady_clock::now() + kCheckEvery);
   }
-  const std::optional<Error> error = state_->core.error();
-  if (error) {
-    return std::unexpected(*error);
-  }
-  return {};
 }
 
 Result<Tail::Item> ClientTail::next(std::chrono::milliseconds wait) {
@@ -56,6 +82,8 @@ Result<Tail::Item> ClientTail::next(std::chrono::milliseconds wait) {
     if (item) {
       return std::move(*item);
     }
+    // The filter may have released the lock.
+    if (state_->stopped) continue;
     if (!in_time) {
       return Item(Idle{.stalled = state_->core.stalled()});
     }

@@ -17,7 +17,7 @@ namespace lignum::net {
 // client's thread delivers replies and runs the core. Shared by the user's Tail and ClientShell,
 // and either may be destroyed first.
 struct TailState {
-  explicit TailState(TailReader::Options options) : core(std::move(options)) {}
+  explicit TailState(TailReader::Options options);
 
   Mutex mutex;
   ConditionVariable changed;
@@ -41,8 +41,9 @@ class ClientTail final : public Tail {
   ClientTail(const ClientTail&) = delete;
   ClientTail& operator=(const ClientTail&) = delete;
 
-  // Blocks until the tail has found its start position, or has failed to.
-  [[nodiscard]] Result<void> wait_until_settled();
+  // Blocks until the tail has found its start position, or has failed to. Calls `check`, if there
+  // is one, at least ten times a second, and fails if it does.
+  [[nodiscard]] Result<void> wait_until_settled(const std::function<Result<void>()>& check);
 
   Result<Item> next(std::chrono::milliseconds wait) override;
   [[nodiscard]] std::string cursor() const override;

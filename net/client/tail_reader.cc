@@ -133,8 +133,6 @@ void TailReader::turn(Moment now) {
     case Phase::kLocating:
       return;
     case Phase::kScanning:
-      scan(now);
-      break;
     case Phase::kReading:
       break;
   }
@@ -287,6 +285,15 @@ std::optional<Tail::Item> TailReader::take_gap(TailShard& shard) {
 }
 
 Result<void> TailReader::open(TailShard& shard) {
+  const TailShard::Batch& head = *shard.head();
+  // A node that lacks a part of the log begins too early.
+  const bool too_old = head.append_time < start_time(shard);
+  std::optional<BatchReader> reader;
+  if (!too_old && (head.level_mask & settings_.level_mask) != 0) {
+    // Before the batch is taken, so that the cursor stays in front of it if this fails.
+    TRY_ASSIGN(opened, open_reader(shard));
+    reader = std::move(opened);
+  }
   TailShard::Batch batch = shard.take();
   refresh(shard);
   wants_turn_ = true;
@@ -295,13 +302,24 @@ Result<void> TailReader::open(TailShard& shard) {
     TimeUs& ahead = ahead_[shard.index()];
     ahead = std::max(ahead, batch.append_time);
   }
-  // A node that lacks a part of the log begins too early.
-  const bool too_old = batch.append_time < start_time(shard);
-  if (too_old || (batch.level_mask & settings_.level_mask) == 0) {
+  if (!reader) {
     shard.pass(batch);
     return {};
   }
-  auto reader = BatchReader::open(batch.bytes.bytes());
+  const bool compressed = reader->header().codec() != Codec::kNone;
+  shown_bytes_ = batch.bytes.size() + (compressed ? 2 * reader->remaining().size() : 0);
+  current_.emplace(
+      Current{.shard = &shard, .batch = std::move(batch), .reader = std::move(*reader)});
+  return report_memory();
+}
+
+Result<BatchReader> TailReader::open_reader(const TailShard& shard) {
+  // A copy, because report_memory() may drop the batches.
+  const TailShard::Batch batch = *shard.head();
+  auto reader = BatchReader::open(batch.bytes.bytes(), {}, [this](std::size_t bytes) {
+    shown_bytes_ = bytes;
+    return report_memory();
+  });
   if (!reader) {
     return std::unexpected(Error(reader.error().code(),
                                  shard.stream() + "/" + std::to_string(shard.key().shard.value()) +
@@ -311,12 +329,7 @@ Result<void> TailReader::open(TailShard& shard) {
   if (Offset(static_cast<std::uint64_t>(reader->header().base_offset)) != batch.base) {
     return lignum::fail(Errc::kProtocol, shard.stream() + ": a batch is not the one announced");
   }
-  const bool compressed = reader->header().codec() != Codec::kNone;
-  shown_bytes_ = batch.bytes.size() + (compressed ? 2 * reader->remaining().size() : 0);
-  current_.emplace(
-      Current{.shard = &shard, .batch = std::move(batch), .reader = std::move(*reader)});
-  // Only now, so that the cursor stays before the batch if its memory is refused.
-  return report_memory();
+  return reader;
 }
 
 Result<const RecordView*> TailReader::next_record(Current& current) {

@@ -71,6 +71,10 @@ class TailReader {
   // Events. Call turn() after every event, and whenever wants_turn() is true.
   void on_reply(std::uint64_t token, const CallResult& result, Moment now);
   void turn(Moment now);
+  // Until the tail has settled, call this before each turn(). It applies the filter to the records
+  // that have arrived for a start at the last records, so it can be slow. Events may be delivered
+  // while the filter runs.
+  void scan(Moment now);
   [[nodiscard]] Moment next_wakeup() const { return next_wakeup_; }
   [[nodiscard]] std::vector<TailRequest> take_requests() { return std::exchange(requests_, {}); }
 
@@ -122,8 +126,9 @@ class TailReader {
   void on_all_resolved(Moment now);
   [[nodiscard]] Result<void> add_streams();
   [[nodiscard]] Result<void> add_shards(const wire::StreamInfo& stream);
-  // kNotFound if a stream was deleted, or replaced by one with the same name.
-  [[nodiscard]] Result<void> check_alive() const;
+  // Finds the streams that were deleted, or replaced by one with the same name. kNotFound if there
+  // is one, unless such streams are skipped.
+  [[nodiscard]] Result<void> drop_deleted();
   // Takes the groups of the shards from resolved_.
   void regroup();
   void resolve_soon(Moment now);
@@ -161,11 +166,12 @@ class TailReader {
   [[nodiscard]] TailPlace resume_place(const TailShard& shard) const;
   // For kLast: searches the next window.
   void search_last(Moment now);
-  void scan(Moment now);
   [[nodiscard]] Result<void> count_batch(TailShard& shard);
 
   // Opens the first batch of the shard. Skips it if no record in it can match.
   [[nodiscard]] Result<void> open(TailShard& shard);
+  // Decompresses the first batch of the shard, and leaves it there.
+  [[nodiscard]] Result<BatchReader> open_reader(const TailShard& shard);
   // Returns nothing after fail(), and at the end of the batch, which it then removes.
   [[nodiscard]] std::optional<Tail::Item> take_record(Current& current);
   // Returns nothing, and calls fail(), unless gaps may be skipped.
@@ -206,6 +212,10 @@ class TailReader {
   // Shards of halted groups without another leader. Nobody can confirm their ends, and they get no
   // more records.
   std::set<std::size_t> halted_;
+  // Shards of deleted streams that are skipped.
+  std::set<std::size_t> deleted_;
+  // A shard whose offsets were not found, while the names are looked up again to learn why.
+  std::optional<std::pair<std::size_t, Error>> missing_;
   // The start cursor. With a TimeCursor, cursor_ has its positions.
   std::optional<TailPositions> cursor_;
   std::optional<TimeCursor> time_cursor_;

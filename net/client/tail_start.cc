@@ -128,7 +128,7 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
   if (result.error || !result.response.has_resolve()) {
     resolving_ = false;
     // Once the tail runs, its reads say themselves whether the cluster can be reached.
-    if (phase_ == Phase::kResolving) {
+    if (phase_ == Phase::kResolving || missing_) {
       fail(result.error.value_or(Error(Errc::kProtocol, "the answer to a resolve is none")));
     }
     return;
@@ -155,8 +155,12 @@ void TailReader::on_resolve(const CallResult& result, Moment now) {
 
 void TailReader::on_all_resolved(Moment now) {
   if (phase_ != Phase::kResolving) {
-    if (const auto alive = check_alive(); !alive) return fail(alive.error());
-    return regroup();
+    if (const auto alive = drop_deleted(); !alive) return fail(alive.error());
+    regroup();
+    if (const auto missing = std::exchange(missing_, std::nullopt)) {
+      deleted_.contains(missing->first) ? locate(now) : fail(missing->second);
+    }
+    return;
   }
   if (const auto added = add_streams(); !added) return fail(added.error());
   const TailOptions& tail = options_.tail;
@@ -206,10 +210,11 @@ Result<void> TailReader::add_streams() {
   }
   for (const std::string& name : options_.tail.streams) {
     const auto found = resolved_.find(name);
-    if (found == resolved_.end()) {
+    if (found != resolved_.end()) {
+      TRY(add_shards(found->second));
+    } else if (!options_.tail.skip_deleted) {
       return lignum::fail(Errc::kNotFound, "stream '" + name + "' does not exist");
     }
-    TRY(add_shards(found->second));
   }
   return {};
 }
@@ -231,13 +236,18 @@ Result<void> TailReader::add_shards(const wire::StreamInfo& stream) {
   return {};
 }
 
-Result<void> TailReader::check_alive() const {
-  for (const TailShard& shard : shards_) {
+Result<void> TailReader::drop_deleted() {
+  for (TailShard& shard : shards_) {
     const auto found = resolved_.find(shard.stream());
-    if (found == resolved_.end() || StreamId(found->second.id()) != shard.key().stream) {
+    if (found != resolved_.end() && StreamId(found->second.id()) == shard.key().stream) continue;
+    if (!options_.tail.skip_deleted) {
       return lignum::fail(Errc::kNotFound,
                           "stream '" + shard.stream() + "' was deleted while it was read");
     }
+    deleted_.insert(shard.index());
+    if (phase_ == Phase::kLocating) continue;
+    shard.finish();
+    refresh(shard);
   }
   return {};
 }
@@ -268,6 +278,11 @@ void TailReader::locate(Moment now) {
   std::map<std::pair<GroupId, std::optional<TimeUs>>, std::vector<std::uint32_t>> by_group;
   for (const TailShard& shard : shards_) {
     const std::uint32_t index = shard.index();
+    if (deleted_.contains(index)) {
+      TailBounds& bounds = bounds_.at(index);
+      bounds.start = bounds.at = bounds.watermark;
+      continue;
+    }
     if (last_ && !last_->may_be_in_window(index)) continue;
     if (!groups_) {
       ask_offsets({index}, Asking::kSingle, now);
@@ -329,6 +344,12 @@ void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Momen
     // What can still be read there is served.
     halted_.insert(shards.begin(), shards.end());
     return ask_offsets(std::move(shards), asking, now);
+  }
+  if (result.error && result.error->code() == Errc::kNotFound && options_.tail.skip_deleted) {
+    missing_.emplace(shards.front(), *result.error);
+    locating_.clear();
+    if (!resolving_) send_resolve(now);
+    return;
   }
   const auto& results = result.response.bulk().results();
   const bool complete = asking == Asking::kSingle ? result.response.has_offsets()
@@ -425,6 +446,7 @@ Result<void> TailReader::check_cursor() {
 
 Result<TailPlace> TailReader::start_of(std::size_t shard) const {
   const TailBounds& bounds = bounds_.at(shard);
+  if (deleted_.contains(shard)) return TailPlace{.offset = bounds.watermark};
   const TailStart& start = options_.tail.start;
   switch (start.kind) {
     case TailStart::Kind::kEarliest:
@@ -566,7 +588,9 @@ void TailReader::search_last(Moment now) {
 }
 
 void TailReader::scan(Moment now) {
+  if (phase_ != Phase::kScanning) return;
   while (true) {
+    if (error_) return;
     const MergeStep step = next_step();
     if (step.kind == MergeStep::Kind::kBlocked) {
       return;
@@ -580,12 +604,14 @@ void TailReader::scan(Moment now) {
         last_->on_unreadable(step.shard->index(), gap->from);
       }
       step.shard->clear_gap();
+      wants_turn_ = true;
       refresh(*step.shard);
     } else if (const auto counted = count_batch(*step.shard); !counted) {
       fail(counted.error());
       return;
     }
   }
+  wants_turn_ = true;
   if (const auto found = last_->on_scanned()) {
     // Where the scan ended at `until`, the cursor must not lie behind it.
     std::vector<TailPlace> starts;

@@ -292,6 +292,17 @@ class Evaluation {
 
 bool matches(const Node& node, const ReadRecord& record) { return Evaluation(record).holds(node); }
 
+std::size_t matching_bytes(const ReadRecord& record) {
+  const auto bytes_for = [](std::string_view text) {
+    const bool may_be_json = text.starts_with('{') || text.starts_with('[');
+    // Other texts are copied to normalize them, and to remove escapes.
+    return may_be_json ? records::parser_bytes(text) : 2 * text.size();
+  };
+  std::size_t bytes = bytes_for(characters(record.value));
+  for (const FieldView& field : record.fields) bytes += bytes_for(field.value);
+  return bytes;
+}
+
 std::optional<std::string> value_of(std::string_view name, const ReadRecord& record) {
   std::optional<std::string> first;
   Evaluation(record).any_value(name, [&](std::string_view value) {

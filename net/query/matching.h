@@ -2,6 +2,7 @@
 
 // Applies a query to records: which ones match, and which values a name stands for.
 
+#include <cstddef>
 #include <functional>
 #include <optional>
 #include <string>
@@ -22,6 +23,9 @@ namespace lignum::query {
 // A text is looked for in the value of the record, and in the value of each field. A phrase
 // is found in every string that a name other than `key` stands for, however it is escaped.
 [[nodiscard]] bool matches(const Node& node, const ReadRecord& record);
+
+// An estimate of the temporary memory that the functions of this file need for the record.
+[[nodiscard]] std::size_t matching_bytes(const ReadRecord& record);
 
 // Returns the first value that the name stands for.
 [[nodiscard]] std::optional<std::string> value_of(std::string_view name, const ReadRecord& record);

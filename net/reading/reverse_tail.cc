@@ -70,7 +70,10 @@ Result<void> ReverseTail::open_window() {
     if (range_.from) TRY(client_.tail(window));
     // The search for the newest match would go on before the range, and report the gaps there.
     if (range_.from || range_.since > 0) {
-      window = {.streams = window.streams, .shard = window.shard, .skip_gaps = window.skip_gaps};
+      window = {.streams = window.streams,
+                .shard = window.shard,
+                .skip_gaps = window.skip_gaps,
+                .skip_deleted = window.skip_deleted};
     }
     window.start = {.kind = TailStart::Kind::kLast, .count = 1};
   }

@@ -55,6 +55,10 @@ bool has_pattern(const std::vector<std::string>& names) {
   return std::ranges::any_of(names, is_pattern);
 }
 
+bool are_all_patterns(const std::vector<std::string>& names) {
+  return std::ranges::all_of(names, is_pattern);
+}
+
 Result<ChosenStreams> chosen_streams(Client& client, const std::vector<std::string>& names) {
   TRY_ASSIGN(known, client.list_streams());
   ChosenStreams chosen;
@@ -97,6 +101,7 @@ Result<void> choose_streams(Client& client, const std::vector<std::string>& name
     for (const auto& [stream, id] : chosen) streams.insert(stream);
   }
   options.streams.assign(streams.begin(), streams.end());
+  options.skip_deleted = are_all_patterns(names);
   return {};
 }
 

@@ -29,6 +29,7 @@ struct ShardName {
 
 // True if one of the names is a pattern such as 'app-*'.
 [[nodiscard]] bool has_pattern(const std::vector<std::string>& names);
+[[nodiscard]] bool are_all_patterns(const std::vector<std::string>& names);
 
 // Sets the streams of `options`, each once, or one shard for the single name STREAM/SHARD.
 // kNotFound if a pattern matches no stream.

@@ -59,7 +59,8 @@ Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
   TailOptions options{
       .streams = std::move(streams),
       .start = {.kind = TailStart::Kind::kTime, .time = range.start, .by_event_time = true},
-      .skip_gaps = true};
+      .skip_gaps = true,
+      .skip_deleted = true};
   TRY_ASSIGN(wanted, query::Query::parse(query.query));
   wanted.apply_to(options);
   TRY(restrict_to(event_range_text(divide_up(range.start, 1000), divide_up(range.end, 1000)),

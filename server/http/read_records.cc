@@ -182,6 +182,7 @@ Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish, net::Me
                   fmt::format("no stream matches '{}'", fmt::join(wish.names, ",")));
     }
     for (const auto& [name, id] : chosen) wish.options.streams.push_back(name);
+    wish.options.skip_deleted = are_all_patterns(wish.names);
   }
   if (wish.event_order) {
     wish.event_order->memory = &memory;
@@ -246,7 +247,12 @@ void RecordSender::run() {
     exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
   while (!enough() && exchange_.is_open()) {
     const auto item = tail_.next(piece_.empty() ? kIdleWait : std::chrono::milliseconds(0));
-    if (!item) return fail_with(item.error());
+    if (!item) {
+      // The tail may be past a record that there was no memory to filter.
+      const Errc code = item.error().code();
+      const bool no_memory = code == Errc::kOverloaded || code == Errc::kTooLarge;
+      return no_memory ? refuse(item.error()) : fail_with(item.error());
+    }
     if (std::holds_alternative<Tail::End>(*item)) break;
     if (const auto* record = std::get_if<ReadRecord>(&*item)) {
       // The tail's cursor is past this record, so the records before it are not sent either.

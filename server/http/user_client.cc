@@ -18,7 +18,10 @@
 #include "net/client/asking_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
+#include "net/client/client_shell.h"
 #include "net/proto/client.pb.h"
+#include "net/query/match_guard.h"
+#include "net/query/matching.h"
 #include "net/reading/event_time_tail.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -57,24 +60,40 @@ class TailCharge {
 
 // The nodes check the rights of the user for each read, but do not see with which key it came.
 //
-// It also applies the filter. The client's tail would do that under a lock that the client's thread
-// needs, so a slow pattern would hold up the requests of all users.
+// It also applies the filter, under the request's limits on time and memory.
 class UserTail final : public Tail {
  public:
   using Filter = std::function<bool(const ReadRecord&)>;
 
-  UserTail(std::unique_ptr<Tail> tail, Filter filter, const Gate& gate, const Caller& caller,
-           std::shared_ptr<TailCharge> charge, net::MemoryCharge& listing, QueryWatch& watch)
-      : tail_(std::move(tail)),
-        filter_(std::move(filter)),
-        gate_(gate),
+  UserTail(const Gate& gate, const Caller& caller, net::MemoryCharge& listing, QueryWatch& watch)
+      : gate_(gate),
         caller_(caller),
-        charge_(std::move(charge)),
+        charge_(std::make_shared<TailCharge>(listing.meter())),
         listing_(listing),
         watch_(watch) {}
-  ~UserTail() override { charge_->detach(); }
+  ~UserTail() override {
+    charge_->detach();
+    watch_.release_slot();
+  }
   UserTail(const UserTail&) = delete;
   UserTail& operator=(const UserTail&) = delete;
+
+  // Call it once, and nothing else unless it succeeds.
+  Result<void> open(net::ClientShell& shell, const std::string& user, TailOptions options) {
+    options.on_memory = [charge = charge_](std::size_t bytes) { return charge->set(bytes); };
+    filter_ = std::exchange(options.filter, nullptr);
+    matches_records_ = filter_ || options.count;
+    // The last N records are those that pass the filter, so only the client's tail can find them.
+    filters_inside_ = filter_ && options.start.kind == TailStart::Kind::kLast;
+    if (filters_inside_)
+      options.filter = [this](const ReadRecord& record) { return passes(record); };
+    TRY_ASSIGN(tail, shell.tail_for(user, std::move(options), watch_.account(), [this] {
+      watch_.release_slot();
+      return memory_status_ ? watch_.poll() : memory_status_;
+    }));
+    tail_ = std::move(tail);
+    return {};
+  }
 
   Result<Item> next(std::chrono::milliseconds wait) override {
     constexpr std::chrono::seconds kCheckEvery{1};
@@ -86,15 +105,23 @@ class UserTail final : public Tail {
       listing_.clear();
       listing_.meter().trim();
     }
-    for (auto left = wait;;) {
+    while (true) {
       TRY(watch_.poll());
-      auto item = tail_->next(left);
-      const auto* const record = item && filter_ ? std::get_if<ReadRecord>(&*item) : nullptr;
-      const bool wanted = record == nullptr || filter_(*record);
+      auto item = tail_->next(std::chrono::milliseconds(0));
+      if (item && std::holds_alternative<Idle>(*item)) {
+        watch_.release_slot();
+        const auto waited = std::chrono::steady_clock::now() - now;
+        if (waited < wait)
+          item = tail_->next(std::chrono::ceil<std::chrono::milliseconds>(wait - waited));
+      }
+      const auto* const record =
+          item && !filters_inside_ ? std::get_if<ReadRecord>(&*item) : nullptr;
+      const bool wanted = record == nullptr || passes(*record);
+      TRY(memory_status_);
       TRY(watch_.status());
-      if (wanted) return item;
-      const auto waited = std::chrono::steady_clock::now() - now;
-      left = wait - std::min(wait, std::chrono::floor<std::chrono::milliseconds>(waited));
+      if (!wanted) continue;
+      watch_.release_slot_if_sending();
+      return item;
     }
   }
   [[nodiscard]] std::string cursor() const override { return tail_->cursor(); }
@@ -102,13 +129,30 @@ class UserTail final : public Tail {
   void stop() override { tail_->stop(); }
 
  private:
-  const std::unique_ptr<Tail> tail_;
-  const Filter filter_;
+  // The result is arbitrary if memory_status_ or the watch has an error afterwards.
+  bool passes(const ReadRecord& record) {
+    if (!matches_records_) return true;
+    // Small amounts are not worth the meter's lock.
+    const std::size_t bytes = query::matching_bytes(record);
+    if (memory_status_ && bytes > net::MemoryMeter::kStepBytes)
+      memory_status_ = listing_.meter().scratch(bytes);
+    // Records that are counted here are work, too.
+    return !memory_status_ || !query::may_continue(record.value.size()) || !filter_ ||
+           filter_(record);
+  }
+
   const Gate& gate_;
   const Caller& caller_;
   const std::shared_ptr<TailCharge> charge_;
   net::MemoryCharge& listing_;
   QueryWatch& watch_;
+  Filter filter_;
+  bool filters_inside_ = false;
+  // True if records are filtered or counted.
+  bool matches_records_ = false;
+  // An error if there was no memory to match a record.
+  Result<void> memory_status_;
+  std::unique_ptr<Tail> tail_;
   std::chrono::steady_clock::time_point check_at_;
 };
 
@@ -182,17 +226,8 @@ Result<std::unique_ptr<Tail>> UserClient::tail(TailOptions options) {
   constexpr std::size_t kStreamBufferBytes = std::size_t{2} << 20;
   options.buffer_bytes_max = std::min({options.buffer_bytes_max, listing_.meter().limit() / 16,
                                        options.streams.size() * kStreamBufferBytes});
-  auto charge = std::make_shared<TailCharge>(listing_.meter());
-  options.on_memory = [charge](std::size_t bytes) { return charge->set(bytes); };
-  // The last N records are those that pass the filter, so only the client's tail can find them.
-  UserTail::Filter filter;
-  if (options.start.kind != TailStart::Kind::kLast) filter = std::exchange(options.filter, nullptr);
-  auto tail = shell_->tail_for(user_, std::move(options), watch_.account());
-  if (tail) {
-    return std::make_unique<UserTail>(*std::move(tail), std::move(filter), gate_, caller_, charge,
-                                      listing_, watch_);
-  }
-  charge->detach();
+  auto tail = std::make_unique<UserTail>(gate_, caller_, listing_, watch_);
+  TRY(tail->open(*shell_, user_, std::move(options)));
   return tail;
 }
 

@@ -11,15 +11,18 @@
 
 #include "net/client/client.h"
 #include "net/query/counting.h"
+#include "net/query/matching.h"
 #include "net/query/prefilter.h"
 #include "net/query/query.h"
 #include "raft/base/check.h"
+#include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/search/column_counter.h"
 #include "server/search/sieve.h"
 #include "storage/finder/finder.h"
+#include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/log/log_search.h"
@@ -52,6 +55,36 @@ std::size_t encoded_bytes(const RecordGroup& group) {
          (group.second_value ? group.second_value->size() : 0);
 }
 
+// Counts take this many times more memory than bytes in the reply.
+constexpr std::size_t kCountsMemoryFactor = 5;
+
+// Asks a MemoryCheck for the memory to look at one batch.
+class BatchMemory {
+ public:
+  explicit BatchMemory(const MemoryCheck& check) : check_(check) {}
+
+  // Fails also if the batch cannot be decoded.
+  Result<BatchReader> open(const Entry& batch) {
+    TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes(), {}, check_));
+    // The prefilter makes a copy of the records.
+    batch_bytes_ = 2 * reader.remaining().size();
+    if (check_) TRY(check_(batch_bytes_));
+    return std::move(reader);
+  }
+
+  // True if there is memory for the batch and `bytes` more. Asks only now and then.
+  bool has_room_for(std::size_t bytes) {
+    if (!check_ || bytes <= covered_) return true;
+    covered_ = bytes + bytes / 4;
+    return check_(batch_bytes_ + covered_).has_value();
+  }
+
+ private:
+  const MemoryCheck& check_;
+  std::size_t batch_bytes_ = 0;
+  std::size_t covered_ = 0;
+};
+
 }  // namespace
 
 // ---------------------------------------------------------------- filtering
@@ -73,7 +106,8 @@ RecordFilter::Need RecordFilter::need(const storage::ShardEntry& batch,
 RecordFilter::Verdict RecordFilter::look(const Entry& batch) {
   const Share share = query_.share_of(facts_of(batch.header));
   if (share != Share::kUnknown) return {.wanted = share == Share::kAll};
-  auto reader = BatchReader::open(batch.payload.bytes());
+  BatchMemory memory(memory_);
+  auto reader = memory.open(batch);
   if (!reader) return {.wanted = true};
   const std::size_t bytes = reader->remaining().size();
   query::Prefilter prefilter(query_.root(), reader->remaining());
@@ -83,7 +117,11 @@ RecordFilter::Verdict RecordFilter::look(const Entry& batch) {
     reader->skip_until([&](Bytes record) { return prefilter.may_match(record); });
     const auto next = reader->next();
     if (next && *next == nullptr) return {.wanted = false, .bytes = bytes};
-    if (!next || query_.matches(view_of(**next, fields))) return {.wanted = true, .bytes = bytes};
+    if (!next) return {.wanted = true, .bytes = bytes};
+    const ReadRecord record = view_of(**next, fields);
+    if (!memory.has_room_for(query::matching_bytes(record)) || query_.matches(record)) {
+      return {.wanted = true, .bytes = bytes};
+    }
   }
 }
 
@@ -191,14 +229,15 @@ RecordCounter::Verdict RecordCounter::look(const Entry& batch) {
                      header.base_offset + header.record_count <= wish_.below &&
                      share == Share::kAll && (header.level_mask & ~wish_.level_mask) == 0;
   if (whole && count_whole(header)) return {.wanted = false};
-  auto reader = BatchReader::open(batch.payload.bytes());
+  BatchMemory memory(memory_);
+  auto reader = memory.open(batch);
   if (!reader) return {.wanted = true};
   const std::size_t bytes = reader->remaining().size();
   query::Prefilter prefilter(query_.root(), reader->remaining());
   if (!prefilter.may_match(reader->remaining())) return {.wanted = false, .bytes = bytes};
   // Counted only when all of the batch was read.
   found_.clear();
-  std::size_t found_bytes = 0;
+  std::size_t reply_after = reply_bytes();
   std::vector<FieldView> fields;
   while (true) {
     reader->skip_until([&](Bytes record) { return prefilter.may_match(record); });
@@ -206,12 +245,15 @@ RecordCounter::Verdict RecordCounter::look(const Entry& batch) {
     if (!next) return {.wanted = true, .bytes = bytes};
     if (*next == nullptr) break;
     const ReadRecord record = view_of(**next, fields);
+    if (!memory.has_room_for(query::matching_bytes(record) + kCountsMemoryFactor * reply_after)) {
+      return {.wanted = true, .bytes = bytes};
+    }
     const bool counts = record.offset >= wish_.from && record.offset < wish_.below &&
                         (level_bit(record.level) & wish_.level_mask) != 0 &&
                         (share == Share::kAll || query_.matches(record));
-    if (counts) found_bytes += note_found(record);
+    if (counts) reply_after += note_found(record);
+    if (reply_after > kReplyBytesMax) return {.wanted = true, .bytes = bytes};
   }
-  if (reply_bytes() + found_bytes > kReplyBytesMax) return {.wanted = true, .bytes = bytes};
   for (Found& found : found_) add(std::move(found.group), found.number, 1);
   return {.wanted = false, .bytes = bytes};
 }

@@ -2,6 +2,9 @@
 
 // The two ways in which a node applies a query to a shard: it leaves out the batches without a
 // match, or it counts the matches. Each judge serves one read (storage/log/log_search.h).
+//
+// A judge reports the memory that it needs for a batch to its MemoryCheck. If that refuses, the
+// batch is returned, and the client filters or counts it.
 
 #include <cstddef>
 #include <cstdint>
@@ -17,6 +20,7 @@
 #include "server/search/column_counter.h"
 #include "server/search/sieve.h"
 #include "storage/finder/finder.h"
+#include "storage/format/compression.h"
 #include "storage/log/log_search.h"
 #include "storage/log/segment_index.h"
 
@@ -26,7 +30,8 @@ namespace lignum::server {
 // reports what is wrong with them.
 class RecordFilter final : public storage::BatchJudge {
  public:
-  explicit RecordFilter(query::Query query) : query_(std::move(query)) {}
+  explicit RecordFilter(query::Query query, MemoryCheck memory = {})
+      : query_(std::move(query)), memory_(std::move(memory)) {}
 
   bool begin(storage::Finder& finder) override;
   void end() override { sieve_.reset(); }
@@ -36,6 +41,7 @@ class RecordFilter final : public storage::BatchJudge {
 
  private:
   const query::Query query_;
+  const MemoryCheck memory_;
   std::optional<Sieve> sieve_;
 };
 
@@ -52,7 +58,8 @@ class RecordCounter final : public storage::BatchJudge {
     TimeUs since = std::numeric_limits<TimeUs>::min();
     TimeUs until = std::numeric_limits<TimeUs>::max();
   };
-  RecordCounter(query::Query query, Wish wish) : query_(std::move(query)), wish_(std::move(wish)) {}
+  RecordCounter(query::Query query, Wish wish, MemoryCheck memory = {})
+      : query_(std::move(query)), wish_(std::move(wish)), memory_(std::move(memory)) {}
 
   bool begin(storage::Finder& finder) override;
   void end() override;
@@ -84,6 +91,7 @@ class RecordCounter final : public storage::BatchJudge {
 
   const query::Query query_;
   const Wish wish_;
+  const MemoryCheck memory_;
   Counts counts_;
   std::size_t counts_bytes_ = 0;
   std::vector<Found> found_;

@@ -1,5 +1,6 @@
 #include "server/service/search.h"
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -9,6 +10,7 @@
 #include "net/query/match_guard.h"
 #include "net/query/query.h"
 #include "net/wire/budget.h"
+#include "net/wire/memory_meter.h"
 #include "net/wire/searches.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -78,10 +80,13 @@ Result<storage::SearchResult> PooledSearchStep::run_guarded(storage::SearchPlan&
   const std::optional<query::Query> query = search_->query();
   // The client applies the query anyway.
   if (!query) return storage::SearchResult();
-  RecordFilter filter(*query);
+  TRY_ASSIGN(grant, search_->context().budgets.memory.try_acquire(search_->account(), 0));
+  net::MemoryMeter meter(grant, {});
+  const auto memory = [&meter](std::size_t bytes) { return meter.scratch(bytes); };
+  RecordFilter filter(*query, memory);
   std::optional<RecordCounter> counter;
   judge_ = &filter;
-  if (count_) judge_ = &counter.emplace(*query, *count_);
+  if (count_) judge_ = &counter.emplace(*query, *count_, memory);
   storage::SearchResult result = plan();
   judge_ = nullptr;
   TRY(guard.status());

@@ -104,14 +104,15 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
 void serve_list_streams(const Router& router, const AccessPolicy& access, const Call& call,
                         Respond respond) {
   // Patterns are expanded from this list, so a node that lags must catch up first. If it cannot, it
-  // lists what it knows: the list is also needed during an outage.
+  // lists what it knows and says so: the list is also needed during an outage.
   constexpr std::int64_t kCatchUpUs = 2'000'000;
   const std::int64_t now = router.now().monotonic_us;
   const std::int64_t by = now + std::min(kCatchUpUs, (call.deadline_monotonic_us - now) / 2);
   auto list = [&router, &access, after = call.request.list_streams().after(), caller = call.caller,
-               respond = std::move(respond)](const Result<void>& /*current*/) mutable {
+               respond = std::move(respond)](const Result<void>& current) mutable {
     Answer answer;
     wire::ListStreamsReply& reply = *answer.response.mutable_list_streams();
+    reply.set_unconfirmed(!current);
     StreamsPage page(*reply.mutable_streams());
     reply.set_more(page.add_after(*router.table(), after, visible_streams(router, access, caller)));
     const StreamFilter readable = visible_streams(router, access, caller, Right::kRead);

@@ -196,11 +196,12 @@ Result<void> check_batch_crc(Bytes batch, const BatchHeader& header) {
 }
 
 Result<std::vector<std::byte>> decompress_records(Bytes batch, Codec codec,
-                                                  const BatchLimits& limits) {
+                                                  const BatchLimits& limits,
+                                                  const MemoryCheck& check) {
   const Bytes records = batch.subspan(kBatchHeaderBytes);
   const std::size_t by_ratio =
       std::max(limits.batch_bytes_max, records.size() * kDecompressRatioMax);
-  return decompress(codec, records, std::min(limits.decompressed_bytes_max, by_ratio));
+  return decompress(codec, records, std::min(limits.decompressed_bytes_max, by_ratio), check);
 }
 
 Result<BatchSummary> validate_batch(Bytes batch, const BatchLimits& limits) {

@@ -101,9 +101,10 @@ inline constexpr std::uint16_t kBatchDeleteHorizonBit = 0x40;
 [[nodiscard]] Result<void> check_batch_crc(Bytes batch, const BatchHeader& header);
 
 // Decompresses the records of a batch whose codec is not kNone. parse_batch_header() must have
-// accepted `batch`. kCorrupt, or kTooLarge if they exceed the limits.
+// accepted `batch`. kCorrupt, kTooLarge if they exceed the limits, or the error of `check`.
 [[nodiscard]] Result<std::vector<std::byte>> decompress_records(Bytes batch, Codec codec,
-                                                                const BatchLimits& limits);
+                                                                const BatchLimits& limits,
+                                                                const MemoryCheck& check = {});
 
 // What validate_batch() found out about a batch. It is copied into the entry header.
 struct BatchSummary {

@@ -24,7 +24,8 @@ std::optional<Level> RecordView::level() const {
   return std::nullopt;
 }
 
-Result<BatchReader> BatchReader::open(Bytes batch, const BatchLimits& limits) {
+Result<BatchReader> BatchReader::open(Bytes batch, const BatchLimits& limits,
+                                      const MemoryCheck& check) {
   BatchReader reader;
   TRY_ASSIGN(header, parse_batch_header(batch));
   TRY(check_batch_crc(batch, header));
@@ -36,7 +37,7 @@ Result<BatchReader> BatchReader::open(Bytes batch, const BatchLimits& limits) {
   if (*codec == Codec::kNone) {
     reader.records_ = RecordCursor(batch.subspan(kBatchHeaderBytes));
   } else {
-    TRY_ASSIGN(records, decompress_records(batch, *codec, limits));
+    TRY_ASSIGN(records, decompress_records(batch, *codec, limits, check));
     reader.decompressed_ = std::move(records);
     reader.records_ = RecordCursor(reader.decompressed_);
   }

@@ -8,6 +8,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "storage/format/compression.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_codec.h"
@@ -21,8 +22,10 @@ class BatchReader {
  public:
   // Parses the header, checks the CRC and decompresses the records. kInvalidArgument or
   // kUnsupported as parse_batch_header(); kCorrupt if the CRC does not match or the compressed
-  // records are damaged; kTooLarge if they exceed the limits.
-  [[nodiscard]] static Result<BatchReader> open(Bytes batch, const BatchLimits& limits = {});
+  // records are damaged; kTooLarge if they exceed the limits. `check` can refuse the memory for
+  // decompression, with an error of its own.
+  [[nodiscard]] static Result<BatchReader> open(Bytes batch, const BatchLimits& limits = {},
+                                                const MemoryCheck& check = {});
 
   BatchReader(BatchReader&&) noexcept = default;
   BatchReader& operator=(BatchReader&&) noexcept = default;

@@ -42,7 +42,7 @@ TLS.check_hostname = False
 TLS.verify_mode = ssl.CERT_NONE
 USERS = {"admin": ["--admin"], "victim": ["--read", "app", "--write", "app"], "idle": [],
          "writer": ["--write", "junk"], "limited": ["--write", "junk", "--write-rate", "100KiB/s"],
-         "reader": ["--read", "small", "--read", "big", "--group", "reader-*"]}
+         "reader": ["--read", "small", "--read", "big", "--read", "packed", "--group", "reader-*"]}
 
 
 def crc32c(data):
@@ -150,6 +150,8 @@ def attacks(target):
         "rate-gzip": (2, bind(call, "limited", junk, gzip.compress((b"x" * 999 + b"\n") * 10_000), GZIP)),
         "slow-pattern": (8, bind(call, "reader", "/v1/streams/big/counts?query=" + pattern, timeout=3)),
         "slow-scan": (8, bind(call, "reader", "/v1/streams/big/counts?query=" + costly, timeout=3)),
+        "slow-last": (4, bind(call, "reader", "/v1/streams/big/records?last=5&query=" + costly, timeout=3)),
+        "count-bomb": (4, bind(call, "reader", "/v1/streams/packed/counts?by=a&query=a:0", timeout=3)),
         "offsets": (4, bind(commit_offsets, target)),
         "anonymous-native": (1, bind(hold, 40, 4, bind(target.dial, target.port, True, "lignum"), unfinished)),
         "anonymous-page": (1, bind(hold, 300, 4, secure_web, head(None, "GET", "/") * 60)),
@@ -238,10 +240,11 @@ def run(node, options):
                                node.endpoint, *words], env=os.environ | {"LOGCTL_CONFIG": str(node.folder / "none")},
                               input=text, capture_output=True, text=True, check=True).stdout
     target = Target(node, {name: key_in(logctl("users", "add", name, *rights)) for name, rights in USERS.items()})
-    for stream, shards in ("app", 1), ("big", 1), ("small", 16), ("junk", 1):
+    for stream, shards in ("app", 1), ("big", 1), ("small", 16), ("junk", 1), ("packed", 1):
         logctl("streams", "create", stream, "--shards", str(shards), "--retention-bytes", "256MiB")
     logctl("append", "small", text="x\n" * 100)
     logctl("append", "big", text="\n".join(random.randbytes(250_000).hex() for _ in range(8)))
+    logctl("append", "packed", "--compress", "zstd", text=('{"a":[0' + ",0" * 400_000 + "]}\n") * 20)
     body = b"".join(b"needle %s\n" % random.randbytes(96).hex().encode() for _ in range(1000))
     requests = {"append": (lambda: target.call("victim", "/v1/streams/app/records", body), 1),
                 "search": (lambda: target.call("victim", "/v1/streams/app/records?query=needle&last=10"), 1),

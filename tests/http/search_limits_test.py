@@ -113,6 +113,22 @@ class WithUsers(SearchCase):
         for route in "counts", "records":
             self.assert_stops_after(self.begin(path_of(f"/v1/streams/slow/{route}", query=SLOW), self.ben).close)
 
+    def test_search_for_the_last_records_stops_when_its_client_leaves(self):
+        self.assert_stops_after(self.begin(path_of("/v1/streams/slow/records", query=SLOW, last=5), self.ben).close)
+
+    def test_slow_filter_of_the_last_records_holds_up_no_other_request(self):
+        # The node's search ends at the first record, and the handler filters all the others.
+        digits = random.Random(2)
+        self.logctl("streams", "create", "mixed", "--shards", "1")
+        lines = "first\n" + "\n".join(digits.randbytes(1000).hex() for _ in range(400))
+        self.assertEqual(self.call("/v1/streams/mixed/records", lines.encode(), key=self.admin).status, 200)
+        connection = self.begin(path_of("/v1/streams/mixed/records", query="first OR " + SLOW, last=5), self.ben)
+        started = self.cpu()
+        wait_until(lambda: self.cpu() > started + 0.5, "the filter to run")
+        self.assert_searches(self.admin)
+        self.assertEqual(select.select([connection], [], [], 0)[0], [])
+        self.assert_stops_after(connection.close, "workers")
+
     def test_logql_stages_stop_when_their_client_leaves(self):
         connection = self.begin(path_of("/loki/api/v1/query_range", query=SLOW_STAGES, limit=1000), self.ben)
         started = self.cpu()
@@ -138,6 +154,18 @@ class WithUsers(SearchCase):
         for connection in greedy:
             connection.close()
         wait_until(lambda: self.pool()["used"] == 0, "the searches to stop")
+
+    def test_logql_stages_get_half_of_the_pool(self):
+        size = self.pool()["size"]
+        path = path_of("/loki/api/v1/query_range", query=SLOW_STAGES, limit=1000)
+        greedy = [self.begin(path, self.ben) for _ in range(size // 2 + 2)]
+        started = self.cpu()
+        wait_until(lambda: self.cpu() > started + 1, "the stages to run")
+        wait_until(lambda: (now := self.pool())["waiting"] > 0 and now["used"] == size // 2, "handlers to wait")
+        self.assert_searches(self.admin)
+        for connection in greedy:
+            connection.close()
+        wait_until(lambda: self.pool("workers")["used"] == 0, "the handlers to stop")
 
     def test_expensive_pattern_is_refused_for_a_huge_record(self):
         stage = '{stream="huge"} | line_format "{{__line__}}" '

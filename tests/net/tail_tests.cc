@@ -197,6 +197,7 @@ class TailWorld {
       return kMomentMax;
     }
     drain();
+    tail->scan(world.now());
     tail->turn(world.now());
     for (TailRequest& request : tail->take_requests()) {
       if (halted && offsets_of(request.request).linearizable()) {
@@ -554,6 +555,36 @@ TEST_P(TailTest, DeletedStreamEndsTheTail) {
   ASSERT_TRUE(world.error);
   EXPECT_EQ(world.error->code(), Errc::kNotFound);
   EXPECT_THAT(world.error->message(), HasSubstr("'web' was deleted"));
+}
+
+TEST_P(TailTest, SkipsADeletedStreamAtEveryStage) {
+  for (int step = 0; step < 60; ++step) {
+    SCOPED_TRACE(step);
+    TailWorld world(static_cast<std::uint64_t>(step), bad_network(step));
+    world.fill(40, 1);
+    const std::vector<std::string> all = world.expected();
+    const std::vector<std::string> kept = world.expected(0xFFFFFFFFU, {{world.app, 3}});
+    TailOptions options = step % 2 == 0 ? from(TailStart::Kind::kEarliest) : last(1000);
+    options.skip_deleted = true;
+    world.world.at(Moment{step} * step * 50, [&world] {
+      world.world.cluster.remove("web");
+      world.world.cluster_changed();
+    });
+    std::vector<std::string> lines = world.read_all(options);
+    EXPECT_THAT(lines, testing::IsSubsetOf(all));
+    std::erase_if(lines,
+                  [&](const std::string& line) { return std::ranges::count(kept, line) == 0; });
+    EXPECT_EQ(lines, kept);
+  }
+}
+
+TEST_P(TailTest, IsEmptyIfAllStreamsWereDeletedAndSkipped) {
+  TailWorld world(3);
+  for (TailOptions options : {from(TailStart::Kind::kEarliest), last(5)}) {
+    options.streams = {"deleted"};
+    options.skip_deleted = true;
+    EXPECT_THAT(world.read_all(options), IsEmpty());
+  }
 }
 
 // Batches that fill a read each, so that a tail with little memory needs many round trips.

@@ -323,6 +323,28 @@ TEST(Sieve, NeitherItNorThePrefilterContradictsTheMatcher) {
   EXPECT_GT(answers[query::Share::kAll], answers[query::Share::kUnknown] / 4);
 }
 
+TEST(Judges, ReturnABatchThatTheyHaveNoMemoryFor) {
+  std::string numbers = R"({"a":[0)";
+  while (numbers.size() < 100'000) numbers += ",0";
+  const std::vector<Entry> batches = {
+      batch_of({{.text = std::string(900'000, 'x')}}, Offset(0), Codec::kZstd),
+      batch_of({{.text = numbers + "]}"}}, Offset(0))};
+  const query::Query query = query::Query::parse("a:>1").value();
+  for (const std::size_t limit : {std::size_t{1} << 20, std::size_t{16} << 20}) {
+    const MemoryCheck memory = [limit](std::size_t bytes) -> Result<void> {
+      if (bytes <= limit) return {};
+      return fail(Errc::kOverloaded, "no memory");
+    };
+    for (const Entry& batch : batches) {
+      const bool is_short = limit == std::size_t{1} << 20;
+      EXPECT_EQ(RecordFilter(query, memory).look(batch).wanted, is_short);
+      RecordCounter counter(query::Query::parse("NOT a:>1").value(), {}, memory);
+      EXPECT_EQ(counter.look(batch).wanted, is_short);
+      EXPECT_EQ(counter.counts().records.empty(), is_short);
+    }
+  }
+}
+
 TEST(FieldColumns, ALabelHasTheValuesOfFieldsButNotOfMembers) {
   std::vector<Made> records(storage::FinderWriter::kRecordsMin, {.text = R"({"a_b":"member"})"});
   records[0] = {.text = "x", .fields = {{.name = "a.b", .value = "dot"}}};
