@@ -115,7 +115,7 @@ if(TARGET logd AND TARGET logctl)
         ${CMAKE_CURRENT_SOURCE_DIR}/secrets_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(secrets_${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 300)
     endforeach()
-    foreach(test Membership Tunnel FollowAfterLoss)
+    foreach(test Membership StreamList Tunnel FollowAfterLoss)
       add_test(NAME operations_${test} COMMAND ${PYTHON3} -B
         ${CMAKE_CURRENT_SOURCE_DIR}/operations_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
       set_tests_properties(operations_${test} PROPERTIES LABELS "cluster;e2e" TIMEOUT 300)

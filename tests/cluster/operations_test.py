@@ -153,6 +153,32 @@ class Membership(ClusterCase):
         self.assertEqual(drain.wait(90), 0, self.text("drain"))
 
 
+class StreamList(ClusterCase):
+    def test_the_list_is_marked_only_while_the_node_has_no_quorum(self):
+        def marks():
+            """Whether each output format is marked. Both must list the stream."""
+            found = []
+            for form, name in ("table", "\napp "), ("json", '"name":"app"'):
+                done = subprocess.run(
+                    [PROGRAMS / "logctl", "--endpoints", self.addresses[1], "streams", "ls", "-o", form],
+                    capture_output=True, text=True, timeout=120, check=False)
+                self.assertIn(name, done.stdout, done.stderr)
+                self.assertNotIn("out of date", done.stdout)
+                found.append("this list may be out of date" in done.stderr)
+            return found
+
+        self.start(1)
+        self.logctl("streams", "create", "app")
+        self.assertEqual(marks(), [False, False])
+        self.grow(2, 3)
+        self.kill(2)
+        self.kill(3)
+        self.assertEqual(marks(), [True, True])
+        # Two of three nodes are a quorum.
+        self.start(2)
+        wait_for(lambda: marks() == [False, False], self.status)
+
+
 class Tunnel(ClusterCase):
     def setUp(self):
         if subprocess.run(["unshare", "-rn", "true"], capture_output=True, check=False).returncode:
