@@ -46,6 +46,7 @@ class FakeClient final : public Client {
   // What a tail reports before its records, or after which it idles for ever.
   std::vector<Gap> gaps;
   std::optional<Error> stalled;
+  Balance balance_state;
   NodeStat node;
   // host:port of `node`.
   std::string address;
@@ -100,7 +101,7 @@ class FakeClient final : public Client {
                                 GroupId /*group*/) override {
     return ShardMoved();
   }
-  Result<Balance> balance(std::optional<bool> /*on*/) override { return Balance(); }
+  Result<Balance> balance(std::optional<bool> /*on*/) override { return balance_state; }
   Result<std::vector<User>> list_users() override;
   Result<NewKey> add_user(const User& user) override;
   Result<void> set_user(const User& user) override;

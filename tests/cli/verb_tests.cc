@@ -783,6 +783,19 @@ TEST_F(VerbTest, BenchAppendWarnsOfALimitOnAnotherDisk) {
   EXPECT_EQ(warning(directory_ + "/data", std::nullopt), "");
 }
 
+TEST_F(VerbTest, BalanceMarksAPartialPlanInEveryFormat) {
+  const std::string remark = "only the next 300 moves are listed";
+  client_.balance_state.remarks = {remark};
+  client_.balance_state.next.resize(300);
+  for (const ListFormat format : {ListFormat::kTable, ListFormat::kJson}) {
+    for (const bool dry_run : {false, true}) {
+      const BalanceOptions options{.on = std::nullopt, .dry_run = dry_run, .format = format};
+      EXPECT_THAT(run(&run_balance, options).out, HasSubstr(remark));
+    }
+  }
+  EXPECT_THAT(run(&run_balance, BalanceOptions()).out, HasSubstr("and 290 more"));
+}
+
 TEST_F(VerbTest, BenchReadCountsValues) {
   client_.make("app");
   append("12345\n12345\n");

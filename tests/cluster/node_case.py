@@ -20,6 +20,7 @@ from node import Node  # noqa: E402
 class NodeCase(unittest.TestCase):
     # Further flags of logd. "{folder}" stands for the temporary directory of the class.
     flags = ()
+    groups = 2
     programs = None
     maxDiff = None
 
@@ -31,7 +32,7 @@ class NodeCase(unittest.TestCase):
 
     @classmethod
     def start_node(cls, folder, flags=()):
-        node = Node(cls.programs, folder, ["--groups", "2", *flags])
+        node = Node(cls.programs, folder, ["--groups", str(cls.groups), *flags])
         cls.addClassCleanup(node.stop)
         return node
 

@@ -20,6 +20,7 @@ if(PYTHON3 AND TARGET logd)
       COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 180)
   endforeach()
+  set_tests_properties(http_page PROPERTIES TIMEOUT 400)
   foreach(checks order "parameters;index;tenants;tail" limits_of_counts limits_of_memory)
     list(GET checks 0 name)
     add_test(NAME http_loki_${name}

@@ -131,7 +131,7 @@ class Page(Browser):
     def download(self, form):
         self.click("#download-button")
         self.click(f"#formats [value={form}]")
-        deadline = time.monotonic() + 20
+        deadline = time.monotonic() + 60
         while not (files := [file for file in self.downloads.glob(f"*.{form}") if file.stat().st_size]):
             if time.monotonic() > deadline:
                 raise Finding(f"no {form} file is downloaded")
@@ -336,6 +336,20 @@ def check_approximate_counts_say_so(page):
     page.expect(f"[$('chart-note').textContent, texts('#fields p').includes('{note}')]", [note, True])
 
 
+def check_an_incomplete_chart_shows_lower_bounds(page):
+    shown = "[texts('#legend button'), $('bars').ariaLabel, $('chart-note').textContent]"
+    page.show(f"#streams=web&by=host{PAST}")
+    page.expect(shown, [["web1 760", "web2 380", "old 60"], "Records over time: 1,200 records", ""])
+    # counts_test.py and search_limits_test.py check that the server answers like this at its limits.
+    page.run("""window.fetch = (real => async (path, options) => {
+          const reply = await real(path, options);
+          return path.includes('step=') ? Response.json({...await reply.json(), complete: false}) : reply;
+        })(fetch);
+        readCounts()""")
+    page.expect(shown, [["web1 ≥ 760", "web2 ≥ 380", "old ≥ 60"], "Records over time: at least 1,200 records",
+                        "There are too many records to count them all"])
+
+
 def check_too_many_fields_are_marked(page):
     append(page.node, "broad", [{"time": "2026-12-01T10:00:00Z", "msg": " ".join(f"f{n}=1" for n in range(301))}])
     page.show(f"#streams=broad{PAST}")
@@ -430,6 +444,54 @@ def check_downloads(page):
     page.click("#extent [value=time]")
     page.press("Escape")
     expect_equal(page.download("ndjson").splitlines(), stored)
+
+
+def download_with_message(page, form):
+    """Returns the lines of the file and the message that the page shows."""
+    lines = page.download(form).splitlines()
+    return lines, page.run("$('toast').textContent")
+
+
+def show_for_download(page, view):
+    """Opens a view and selects all records in its time range for download."""
+    page.show(view + PAST)
+    page.click("#download-button")
+    page.click("#extent [value=time]")
+    page.press("Escape")
+
+
+def check_a_csv_download_of_more_than_300_fields_is_marked(page):
+    for fields, note in (300, ""), (301, " The file has the first 300 fields. NDJSON has all."):
+        append(page.node, f"fields{fields}",
+               [{"time": "2026-12-01T10:00:00Z", "msg": "wide"} | {f"f{n}": 1 for n in range(fields)}])
+        show_for_download(page, f"#streams=fields{fields}")
+        lines, message = download_with_message(page, "csv")
+        expect_equal((lines[0].count(",f"), message), (300, "Downloaded 1 record." + note))
+    for form, last in ("txt", " f300=1"), ("ndjson", "f300"):
+        lines, message = download_with_message(page, form)
+        expect_equal((last in lines[0], message), (True, "Downloaded 1 record."))
+
+    # A file can be beyond both limits. With 100,000 rows of 300 columns it would take too long.
+    page.run("recordsInTime = (real => async signal => ({...await real(signal), isCut: true}))(recordsInTime)")
+    expect_equal(download_with_message(page, "csv")[1],
+                 "The file has only the first 1 record. Select a shorter time. "
+                 "The file has the first 300 fields. NDJSON has all.")
+
+
+def check_a_download_of_more_than_100000_records_is_marked(page):
+    for _ in range(10):
+        page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n" * 10_000)
+    show_for_download(page, "#streams=bulk")
+    lines, message = download_with_message(page, "ndjson")
+    expect_equal((len(lines), message), (100_000, "Downloaded 100,000 records."))
+
+    page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n")
+    # All formats share one read, which takes most of the time.
+    page.run("recordsInTime = ((real, read) => signal => read ??= real(signal))(recordsInTime)")
+    cut = "The file has only the first 100,000 records. Select a shorter time."
+    for form, header in ("ndjson", 0), ("txt", 0), ("csv", 1):
+        lines, message = download_with_message(page, form)
+        expect_equal((len(lines) - header, message), (100_000, cut))
 
 
 def check_queries(page):

@@ -4,6 +4,7 @@
     tests/http/search_limits_test.py build/dev/bin
 """
 
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -137,6 +138,18 @@ class WithUsers(SearchCase):
         self.assertIn(b"hello", self.call("/v1/streams/app/records", key=self.ben).body)
         for connection in greedy:
             connection.close()
+        wait_until(lambda: self.pool()["used"] == 0, "the searches to stop")
+
+    def test_chart_that_takes_more_than_5_s_is_not_complete(self):
+        def is_complete(query, by):
+            reply = self.call(path_of("/v1/streams/slow/counts", query=query, by=by, step="1d"), key=self.ben)
+            self.assertEqual(reply.status, 200, reply.body)
+            return json.loads(reply.body)["complete"]
+        groupings = ["level", "host"]
+        for by in groupings:
+            wait_until(lambda: is_complete("hello", by), "a complete chart of a cheap query")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            self.assertEqual(list(pool.map(is_complete, [SLOW, SLOW], groupings)), [False, False])
         wait_until(lambda: self.pool()["used"] == 0, "the searches to stop")
 
     def test_expensive_pattern_is_refused_for_a_huge_record(self):

@@ -706,6 +706,36 @@ TEST_P(TailTest, WrongQuestionsAreRefused) {
 
 // ---- Many shards.
 
+// Returns the error of a tail over "missing" and "app", if only "app" exists and has `shards`
+// shards. The missing stream ends a tail within the limit before it allocates its shards.
+Error error_with_shards(std::uint32_t shards, const std::optional<CountBy>& count) {
+  TailReader::Options options;
+  options.tail.streams = {"missing", "app"};
+  options.tail.start.kind = TailStart::Kind::kEarliest;
+  options.tail.count = count;
+  TailReader tail(std::move(options));
+  tail.turn(kSecond);
+  CallResult result;
+  wire::StreamInfo& stream = *result.response.mutable_resolve()->add_streams();
+  stream.set_id(1);
+  stream.set_name("app");
+  for (std::uint32_t shard = 0; shard < shards; ++shard) stream.add_shards()->set_shard(shard);
+  for (const TailRequest& request : tail.take_requests()) {
+    tail.on_reply(request.token, result, kSecond);
+  }
+  const auto item = tail.next();
+  return item ? Error(Errc::kInternal, "the tail has not failed") : item.error();
+}
+
+TEST(TailLimits, AReadOrCountOfMoreThanAMillionShardsIsRefused) {
+  EXPECT_EQ(error_with_shards(1'000'000, std::nullopt).code(), Errc::kNotFound);
+  for (const auto& count : {std::optional<CountBy>(), std::optional(CountBy())}) {
+    const Error error = error_with_shards(1'000'001, count);
+    EXPECT_EQ(error.code(), Errc::kTooLarge);
+    EXPECT_THAT(error.message(), HasSubstr("at most 1000000 shards; use a narrower pattern"));
+  }
+}
+
 // Adds `count` streams of two shards, and returns the names of all streams.
 std::vector<std::string> add_streams(TailWorld& world, int count) {
   std::vector<std::string> names = {"app", "web"};

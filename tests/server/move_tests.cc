@@ -38,8 +38,8 @@ class Moves : public ::testing::Test {
  protected:
   explicit Moves(std::size_t nodes = 3) : cluster(nodes) {}
 
-  void serve(std::uint32_t shards = 1) {
-    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = 2;
+  void serve(std::uint32_t shards = 1, std::uint32_t groups = 2) {
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = groups;
     ASSERT_TRUE(cluster.start_all());
     wire::Request create = testing::create_request("app");
     create.mutable_create_stream()->set_shards(shards);
@@ -309,6 +309,49 @@ TEST_F(Balance, SaysWhatItWouldDoThenDoesItAndStops) {
   EXPECT_EQ(
       std::ranges::count_if(busy, [this](std::uint32_t shard) { return group(shard) == other; }),
       2);
+}
+
+TEST_F(Balance, APlanOfMoreThan300MovesIsMarkedAsPartial) {
+  ASSERT_NO_FATAL_FAILURE(serve(1, 16));
+  // A node reports 100 shards of each group.
+  std::map<std::uint32_t, std::vector<wire::Request>> appends;
+  for (const char* const name : {"a", "b", "c"}) {
+    wire::Request create = testing::create_request(name);
+    create.mutable_create_stream()->set_shards(1024);
+    const Answer answer = ask(create);
+    ASSERT_TRUE(answer.response.has_create_stream()) << answer.response.failure().message();
+    const wire::StreamInfo& created = answer.response.create_stream().stream();
+    for (const wire::ShardPlacement& shard : created.shards()) {
+      std::vector<wire::Request>& own = appends[shard.group()];
+      if (own.size() < 100) own.push_back(testing::append_request(created.id(), shard.shard()));
+    }
+  }
+  // Each of the three groups takes about 3 MiB/s for one measurement.
+  const std::vector<std::byte> batch = testing::make_batch(1, std::nullopt);
+  const auto plan_after_load = [&](std::uint32_t first_group) {
+    inner().advance(12 * kSecond);
+    for (int round = 0; round < 80; ++round) {
+      for (std::uint32_t id = first_group; id < first_group + 3; ++id) {
+        for (const wire::Request& request : appends[id]) cluster.node(0).send(request, batch);
+      }
+      inner().advance(kSecond / 10);
+    }
+    cluster.node(0).balance();
+    inner().advance(kSecond);
+    return state();
+  };
+  const std::string remark = "only the next 300 moves are listed";
+
+  // Three groups give away 78 shards each.
+  const wire::BalanceState within = plan_after_load(1);
+  EXPECT_GT(within.next_size(), 200);
+  EXPECT_LT(within.next_size(), 300);
+  EXPECT_THAT(within.remarks(), ::testing::Not(Contains(remark)));
+
+  // Six groups give away 55 shards each.
+  const wire::BalanceState beyond = plan_after_load(4);
+  EXPECT_EQ(beyond.next_size(), 300);
+  EXPECT_THAT(beyond.remarks(), Contains(remark));
 }
 
 TEST_F(Balance, WithdrawsAMoveThatDoesNotHappen) {
