@@ -1,6 +1,7 @@
 // The messages of Kafka's protocol: one byte each for key, version and direction, then the body.
 // What can be decoded is encoded again, and these bytes do not change in another round.
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -19,13 +20,21 @@ namespace {
 namespace kafka = server::kafka;
 
 template <class Message>
+bool is_flexible(std::int16_t version) {
+  if constexpr (requires { Message::kFlexibleFrom; }) return version >= Message::kFlexibleFrom;
+  return false;
+}
+
+template <class Message>
 void round_trip(Bytes body, std::int16_t version) {
   Message message;
   kafka::Reader reader(Payload::copy_of(body), version);
   reader(message);
   if (!reader.ok()) return;
   const std::string once = kafka::encoded(message, version);
-  CHECK(once.size() + reader.rest().size() == body.size());
+  const std::size_t consumed = body.size() - reader.rest().size();
+  // The flexible encoding has tags, which are skipped, and varints, which may be padded.
+  CHECK(is_flexible<Message>(version) ? once.size() <= consumed : once.size() == consumed);
   const std::optional<Message> again = kafka::decoded<Message>(once, version);
   CHECK(again.has_value());
   CHECK(kafka::encoded(*again, version) == once);
