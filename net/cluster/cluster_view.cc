@@ -60,6 +60,17 @@ bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
          std::ranges::count(own->learners, id) == 0;
 }
 
+// True if the node answers us, but campaigns in a group that has a leader: it does not hear that
+// leader, and would not take part in an election either.
+bool is_cut_off(const std::vector<NodeView>& nodes, NodeId id, const GroupView& group) {
+  if (!group.leader) return false;
+  return std::ranges::any_of(nodes, [&](const NodeView& node) {
+    if (node.member.node != id || !node.stat) return false;
+    const auto own = std::ranges::find(node.stat->groups, group.group, &NodeGroupStat::group);
+    return own != node.stat->groups.end() && own->role.ends_with("candidate");
+  });
+}
+
 }  // namespace
 
 std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
@@ -76,7 +87,7 @@ std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
     }
     for (const NodeId voter : report->voters) {
       ++group.voters;
-      if (can_vote(nodes, voter, id)) ++group.answering;
+      if (can_vote(nodes, voter, id) && !is_cut_off(nodes, voter, group)) ++group.answering;
     }
     groups.push_back(group);
   }
@@ -104,6 +115,9 @@ const NodeView* find_node(const std::vector<NodeView>& nodes, NodeId id) {
 std::string quorum_reason(const std::vector<NodeView>& nodes, const GroupView& group) {
   std::vector<std::string> missing;
   for (const NodeId voter : group.voter_nodes) {
+    if (is_cut_off(nodes, voter, group)) {
+      missing.push_back(fmt::format("node {} does not hear the leader", voter.value()));
+    }
     if (can_vote(nodes, voter, group.group)) continue;
     const NodeView* const node = find_node(nodes, voter);
     const char* why = "was removed";
@@ -142,6 +156,11 @@ std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const
         "no leader yet, although a majority answers; if this lasts, check the network between the "
         "nodes"};
   std::vector<std::string> reasons;
+  for (const NodeId voter : group.voter_nodes) {
+    if (!is_cut_off(nodes, voter, group)) continue;
+    reasons.push_back(fmt::format(
+        "node {} does not hear the leader; check its network and its token", voter.value()));
+  }
   // Every node without a vote is a learner of group 0.
   const bool copies = group.group != kMetaGroup && !group.learner_nodes.empty();
   for (const NodeId learner : copies ? group.learner_nodes : std::vector<NodeId>()) {

@@ -69,6 +69,16 @@ TEST(ClusterView, ANodeWithoutItsLogIsLostThoughItAnswers) {
   }
 }
 
+TEST(ClusterView, ANodeThatDoesNotHearTheLeaderIsLostThoughItAnswers) {
+  const std::vector<NodeView> nodes = {node(1, {group(0, "leader", {1, 2, 3})}),
+                                       node(2, {group(0, "follower", {1, 2, 3})}),
+                                       node(3, {group(0, "pre-candidate", {1, 2, 3})})};
+  EXPECT_EQ(spare_nodes(groups_of(nodes)), 0);
+  EXPECT_EQ(wait_reasons(nodes, groups_of(nodes)),
+            std::vector<std::string>{
+                "group 0: node 3 does not hear the leader; check its network and its token"});
+}
+
 TEST(ClusterView, TheWeakestGroupCounts) {
   const std::vector<NodeView> nodes = {
       node(1, {group(0, "leader", {1, 2, 3}), group(1, "leader", {1})}),
