@@ -14,6 +14,7 @@ import socket
 import struct
 import subprocess
 import sys
+import time
 import urllib.parse
 
 from http_case import HttpCase, field, fields_of, main, programs, wait_until
@@ -135,6 +136,25 @@ class WithUsers(SearchCase):
         started = self.cpu()
         wait_until(lambda: self.cpu() > started + 0.5, "the stages to run")
         self.assert_searches(self.admin)
+        self.assert_stops_after(connection.close, "workers")
+
+    def test_quadratic_template_functions_stop_when_their_client_leaves(self):
+        template = '{{trimAll (printf "%sx" (repeat 700000 "y")) (repeat 1000000 "x")}}'
+        query = '{stream="slow"} | line_format `' + template + "`"
+        connection = self.begin(path_of("/loki/api/v1/query_range", query=query), self.ben)
+        started = self.cpu()
+        wait_until(lambda: self.cpu() > started + 0.5, "the template to run")
+        self.assert_stops_after(connection.close, "workers")
+
+    def test_quantiles_stop_when_their_client_leaves(self):
+        numbers = random.Random(3)
+        self.logctl("append", "numbers", "--create", input="".join(f"n={numbers.getrandbits(30)}\n" for _ in range(30_000)))
+        query = 'quantile_over_time(0.5, {stream="numbers"} | logfmt | unwrap n [1d]) by (stream)'
+        now = int(time.time())
+        connection = self.begin(path_of("/loki/api/v1/query_range", query=" + ".join([query] * 3), start=now + 1,
+                                        end=now + 10_000, step=1), self.ben)
+        started = self.cpu()
+        wait_until(lambda: self.cpu() > started + 1, "the quantiles to be computed")
         self.assert_stops_after(connection.close, "workers")
 
     def test_search_stops_when_its_connection_closes(self):

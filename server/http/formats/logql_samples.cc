@@ -15,6 +15,7 @@
 
 #include "net/client/client.h"
 #include "net/client/record_fields.h"
+#include "net/query/match_guard.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/http/formats/logql.h"
@@ -83,6 +84,13 @@ Result<void> MetricArena::charge_memory(std::size_t bytes) {
 }
 
 Result<void> MetricArena::charge_visits(std::size_t samples) {
+  // A sample takes about as long as this many bytes of a search.
+  constexpr std::size_t kSampleWork = 8;
+  if (!query::may_continue(samples * kSampleWork)) {
+    return fail(Errc::kTimeout,
+                "the query was stopped, or took longer than limits.query_time; use a longer step "
+                "or a shorter range");
+  }
   visits_ += samples;
   if (visits_ <= limits_.visits_max) return {};
   return fail(Errc::kInvalidArgument,

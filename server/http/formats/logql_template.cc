@@ -4,6 +4,7 @@
 #include <locale.h>  // NOLINT(modernize-deprecated-headers): newlocale is not in <clocale>.
 #include <re2/re2.h>
 #include <re2/stringpiece.h>
+#include <string.h>  // NOLINT(modernize-deprecated-headers): nor is memmem in <cstring>.
 #include <wctype.h>  // NOLINT(modernize-deprecated-headers): nor is towupper_l in <cwctype>.
 
 #include <algorithm>
@@ -131,6 +132,13 @@ struct Call {
   [[nodiscard]] const std::string& option() const { return text(is_old_style() ? 1 : 0); }
 };
 
+// As std::string_view::find(), which takes quadratic time for repetitive texts.
+std::size_t find_text(std::string_view text, std::string_view wanted) {
+  const void* const found = ::memmem(text.data(), text.size(), wanted.data(), wanted.size());
+  return found == nullptr ? kNone
+                          : static_cast<std::size_t>(static_cast<const char*>(found) - text.data());
+}
+
 // Each byte that is not UTF-8 counts as one character.
 std::size_t first_character_bytes(std::string_view text) {
   return text.empty() ? 0 : std::max<std::size_t>(character_bytes(text), 1);
@@ -177,7 +185,8 @@ Result<Value> trim(const Call& call) {
   std::size_t end = 0;
   for (std::size_t at = 0; at < text.size();) {
     const std::string_view character = text.substr(at, first_character_bytes(text.substr(at)));
-    if (!cut.contains(character)) {
+    if (!query::may_continue(cut.size())) break;
+    if (find_text(cut, character) == kNone) {
       begin = std::min(begin, at);
       end = at + character.size();
     }
@@ -198,7 +207,7 @@ Result<Value> trim_affix(const Call& call) {
 }
 
 Result<Value> has_text(const Call& call) {
-  if (call.name == "contains") return call.subject().contains(call.option());
+  if (call.name == "contains") return find_text(call.subject(), call.option()) != kNone;
   return call.name == "hasPrefix" ? call.subject().starts_with(call.option())
                                   : call.subject().ends_with(call.option());
 }
@@ -210,7 +219,7 @@ Result<Value> replace(const Call& call) {
   const std::int64_t times = call.is_old_style() ? call.number(3) : -1;
   std::string out;
   for (std::int64_t done = 0; done != times; ++done) {
-    std::size_t at = rest.find(old);
+    std::size_t at = find_text(rest, old);
     // An empty text is found before and after each character.
     if (old.empty() && done > 0) at = rest.empty() ? kNone : first_character_bytes(rest);
     if (at == kNone) break;
@@ -283,6 +292,7 @@ Result<Value> repeat(const Call& call) {
   std::string out;
   for (std::int64_t i = 0; i < call.number(0) && !call.subject().empty(); ++i) {
     TRY(call.memory.allow((out += call.subject()).size()));
+    if (!query::may_continue(call.subject().size())) break;
   }
   return out;
 }
@@ -717,6 +727,7 @@ struct Renderer {
       values.push_back(std::move(value));
     }
     if (function.run == nullptr) return std::move(values.back());
+    if (!query::may_continue(bytes)) return invalid("the query was interrupted");
     return function.run({.name = node.name,
                          .values = values,
                          .regex = node.regex.get(),
