@@ -11,6 +11,7 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/system/error_code.hpp>
+#include <cerrno>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -129,12 +130,15 @@ Result<void> Connection::charge_head(std::size_t bytes) {
 }
 
 asio::awaitable<std::optional<char>> Connection::peek(Clock::time_point deadline) {
-  const bool readable = co_await resume_after(Status::kWantRead, deadline);
-  char first = 0;
-  if (!readable || ::recv(socket(), &first, 1, MSG_PEEK | MSG_DONTWAIT) != 1) {
-    co_return std::nullopt;
+  while (true) {
+    char first = 0;
+    const auto received = ::recv(socket(), &first, 1, MSG_PEEK | MSG_DONTWAIT);
+    if (received == 1) co_return first;
+    // A wait may end although nothing has arrived.
+    if (received == 0 || (errno != EAGAIN && errno != EINTR)) co_return std::nullopt;
+    const bool open = co_await resume_after(Status::kWantRead, deadline);
+    if (!open) co_return std::nullopt;
   }
-  co_return first;
 }
 
 void Connection::start_tls(std::unique_ptr<net::TlsEngine> engine) {

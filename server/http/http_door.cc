@@ -67,6 +67,8 @@ constexpr std::chrono::seconds kConfirmMax{10};
 constexpr std::size_t kCallerNameMax = 100;
 // A head is read in small pieces, so that little of the body arrives before it has memory.
 constexpr std::size_t kHeadPieceBytes = 2048;
+// Thousands of tiny headers would take milliseconds of the I/O thread for each request.
+constexpr std::ptrdiff_t kHeadLinesMax = 256;
 // The memory of a parsed header, parameter or path segment, besides its text.
 constexpr std::size_t kFieldBytes = 128;
 // A chunked body has no announced size. It waits for this part of the memory pool (2 MiB by
@@ -259,10 +261,19 @@ class HttpSession {
     parser_->body_limit(HttpDoor::kBodyBytesMax);
     std::string& input = connection_->input();
     head_bytes_ = 0;
+    std::ptrdiff_t lines = 0;
     while (true) {
       const std::size_t before = input.size();
+      lines += std::ranges::count(input, '\n');
       Result<void> step = parse(*parser_, input);
       head_bytes_ += before - input.size();
+      const std::ptrdiff_t unparsed_lines = std::ranges::count(input, '\n');
+      lines -= unparsed_lines;
+      if (step && lines + (parser_->is_header_done() ? 0 : unparsed_lines) > kHeadLinesMax) {
+        step = fail(
+            Errc::kTooLarge,
+            fmt::format("the request has too many headers; the limit is {} lines", kHeadLinesMax));
+      }
       // Older versions of Beast apply their limit to each call.
       if (step && head_bytes_ > HttpDoor::kHeaderBytesMax) {
         step = fail(Errc::kInvalidArgument, "this is no valid HTTP: header limit exceeded");
@@ -270,7 +281,9 @@ class HttpSession {
       if (!step || parser_->is_header_done()) co_return step;
       step = charge_head();
       if (!step) co_return step;
-      const bool received = co_await connection_->receive(kHeadPieceBytes, deadline);
+      // The parser scans an incomplete head again for each piece.
+      const std::size_t piece = std::max(kHeadPieceBytes, input.size());
+      const bool received = co_await connection_->receive(piece, deadline);
       if (!received) co_return connection_lost();
     }
   }
@@ -484,6 +497,7 @@ class HttpDoor::Impl {
     const tcp::endpoint endpoint = error ? tcp::endpoint() : found.begin()->endpoint();
     if (!error) acceptor_.open(endpoint.protocol(), error);
     if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
+    if (!error) acceptor_.non_blocking(true, error);
     if (!error) acceptor_.bind(endpoint, error);
     if (!error) acceptor_.listen(asio::socket_base::max_listen_connections, error);
     if (error) {
@@ -520,14 +534,24 @@ class HttpDoor::Impl {
         co_await pause.async_wait(kAwait);
         continue;
       }
-      Caller caller = caller_of(socket);
-      if (caller.address.empty()) continue;
-      auto connection =
-          std::make_shared<Connection>(std::move(socket), server_.budgets, server_.tasks);
-      auto session =
-          std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller));
-      asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
+      // Each wait lets all connections run once. A new client must not need thousands of these
+      // rounds to get through the backlog.
+      constexpr int kAcceptedAtOnceMax = 16;
+      for (int accepted = 1; !error; ++accepted) {
+        serve(std::move(socket));
+        if (accepted == kAcceptedAtOnceMax) break;
+        socket = acceptor_.accept(error);
+      }
     }
+  }
+
+  void serve(tcp::socket socket) {
+    Caller caller = caller_of(socket);
+    if (caller.address.empty()) return;
+    auto connection =
+        std::make_shared<Connection>(std::move(socket), server_.budgets, server_.tasks);
+    auto session = std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller));
+    asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
   }
 
   // Outlives io_, whose destructor destroys the sessions.

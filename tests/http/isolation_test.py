@@ -85,6 +85,11 @@ class WithUsers(IsolationCase):
         user.sendall(head("GET", "/v1/streams", self.eve))
         self.assertEqual(status_of(user), 200)
 
+    def test_head_has_at_most_256_lines(self):
+        for count, status in (250, 200), (260, 413):
+            headers = {f"h{i}": "" for i in range(count)}
+            self.assertEqual(status_of(self.connect(head("GET", "/livez", **headers))), status)
+
     def test_body_waits_for_memory_of_its_own_account(self):
         large = head("POST", RECORDS, self.eve, Content_Length=60 << 20, Expect="100-continue")
         slow = self.connect(large)
