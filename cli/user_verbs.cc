@@ -108,7 +108,9 @@ std::string describe(const User& user) {
   if (user.write_rate > 0) text += "; writes at most " + rate_text(user.write_rate);
   if (user.read_rate > 0) text += "; reads at most " + rate_text(user.read_rate);
   if (user.search_cpu > 0) text += fmt::format("; searches with {}% of a core", user.search_cpu);
-  if (user.max_shards) text += fmt::format("; creates at most {} shards", *user.max_shards);
+  const bool is_admin = std::ranges::count(user.rules, "admin", &AccessRule::right) > 0;
+  if (user.max_shards && !is_admin)
+    text += fmt::format("; creates at most {} shards", *user.max_shards);
   return text;
 }
 

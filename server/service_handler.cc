@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "net/client/call.h"
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/consumers.pb.h"
@@ -50,13 +51,27 @@ std::string_view change_of(const wire::UsersRequest& users) {
   return {};
 }
 
+// The rights that a user gets, or the key that it loses.
+std::string detail_of(const wire::UsersRequest& users) {
+  if (users.has_remove_key()) return "key " + number(users.remove_key().number());
+  if (!users.has_add() && !users.has_set()) return {};
+  std::string rules;
+  for (const wire::Rule& rule : (users.has_add() ? users.add() : users.set()).rules()) {
+    // This right includes all others, and must not be cut off.
+    if (rule.right() == "admin") return "admin";
+    rules += fmt::format("{}{} {}", rules.empty() ? "" : ", ", rule.right(), rule.names());
+  }
+  return rules.empty() ? "no rights" : rules;
+}
+
 Deed deed_of(const wire::UsersRequest& users) {
   const std::string_view change = change_of(users);
   if (change.empty()) return {.action = "list users", .changes = false};
   // One of them is set.
   return {.action = change,
           .name = users.add().name() + users.set().name() + users.remove() + users.add_key() +
-                  users.remove_key().user()};
+                  users.remove_key().user(),
+          .detail = detail_of(users)};
 }
 
 Deed deed_of(const wire::ConsumersRequest& consumers) {
@@ -224,10 +239,13 @@ void ServiceHandler::serve(Call call, Respond respond) {
     // Every holder of the token can act for others, so such changes are logged here, too.
     if (refused ? !(caller.acts_for_others && caller.has_token) : deed.changes) {
       if (stream != 0) deed = deed_of_stream(stream, append_from != 0);
+      const auto error = net::failure_of(answer.response);
       log_.note(caller, {.action = deed.action,
                          .name = deed.name,
+                         .detail = deed.detail,
                          .failure = answer.response.failure().message(),
-                         .refused = refused});
+                         .refused = refused,
+                         .frequent = error && !net::may_have_happened(*error)});
     }
     respond(std::move(answer));
   };

@@ -40,6 +40,7 @@ class ServiceHandler final : public net::RequestHandler {
   struct Deed {
     std::string_view action;
     std::string name{};
+    std::string detail{};
     // More than the end of a log.
     bool changes = true;
   };

@@ -284,8 +284,8 @@ void TlsEngine::on_stop(int result) {
 Error TlsEngine::explain() const {
   if (wrong_key_ && role_ == Role::kClient) {
     return {Errc::kPermissionDenied,
-            "the node there has another key than the cluster of this login, or somebody intercepts "
-            "the connection. Nothing was sent"};
+            "the node there has another key than the cluster of this login: it belongs to another "
+            "cluster, the token was rotated, or the connection is intercepted. Nothing was sent"};
   }
   if (plain_peer_) {
     return {Errc::kUnsupported,

@@ -283,7 +283,7 @@ void print_outcome(const RestoreRequest& request, const RestoreParts& parts,
     if (!request.old_cluster_is_gone) {
       parts.print(
           fmt::format("their keys were not restored; make new ones with: logctl "
-                      "--token-file {}/{} users key add NAME\n",
+                      "--endpoints HOST:PORT --token-file {}/{} users key add NAME\n",
                       parts.data, storage::kTokenFileName));
     }
   }

@@ -52,7 +52,11 @@ std::string access_line(const AccessLog::Holder& who, const Caller& caller, std:
   if (!caller.name.empty()) line += " client=" + value_of(caller.name);
   line += " action=" + value_of(event.action);
   if (!event.name.empty()) line += " name=" + value_of(event.name, kAccessNameBytesMax);
-  if (event.failure.empty()) return line + " outcome=done";
+  if (event.failure.empty()) {
+    line += " outcome=done";
+    return event.detail.empty() ? line
+                                : line + " detail=" + value_of(event.detail, kAccessReasonBytesMax);
+  }
   return line + fmt::format(" outcome={} reason={}", event.refused ? "refused" : "failed",
                             value_of(event.failure, kAccessReasonBytesMax));
 }

@@ -37,11 +37,14 @@ class AccessLog {
     std::string_view action;
     // Of what it is done to; may be empty.
     std::string_view name{};
+    // What a change has set; may be empty. Logged only if it was done.
+    std::string_view detail{};
     // The reason of the refusal or failure; empty: it was done.
     std::string_view failure{};
     bool refused = false;
     bool changes = true;
-    // A change that some clients make all the time: equal lines appear once a minute.
+    // A change that some clients make all the time, or that has certainly failed: equal lines
+    // appear once a minute.
     bool frequent = false;
   };
 

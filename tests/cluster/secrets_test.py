@@ -370,6 +370,7 @@ class Audit(Case):
                           ("ada key=1", '"create stream" name=orders'),
                           ("ada key=1", '"seek consumers" name=billing')):
             self.assertRegex(node.log(), f"access user={who} from=.* action={what} outcome=done")
+        self.assertIn('"add user" name=ada outcome=done detail=admin', node.log())
 
     def test_callers_cannot_put_secrets_or_long_text_into_the_log(self):
         node = self.node
