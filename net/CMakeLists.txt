@@ -88,6 +88,7 @@ lignum_library(lignum_rpc
     rpc/connection.cc
     rpc/lanes.cc
     rpc/rpc_server.cc
+    rpc/turn_scheduler.cc
     tls/tls_server.cc
   APART
     rpc/listener.cc

@@ -124,6 +124,7 @@ Sample sample(Client& client, const TailOptions& where, std::vector<query::Asked
   const auto tail = client.tail({.streams = where.streams,
                                  .shard = where.shard,
                                  .start = {.kind = TailStart::Kind::kLast, .count = kSampleMax},
+                                 .filter = where.filter,
                                  .skip_gaps = true});
   const auto deadline = std::chrono::steady_clock::now() + kPatience;
   while (tail && std::chrono::steady_clock::now() < deadline) {

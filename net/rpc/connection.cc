@@ -7,18 +7,25 @@
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/error.hpp>
+#include <boost/asio/execution/context.hpp>
+#include <boost/asio/execution_context.hpp>
+#include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/query.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/system/error_code.hpp>
+#include <chrono>
 #include <cstddef>
 #include <exception>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <utility>
 
+#include "net/rpc/turn_scheduler.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
@@ -38,18 +45,45 @@ constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
 // How a loop ends. Nothing in it throws but for want of memory, and then the process ends.
 void end_loop(const std::exception_ptr& thrown) { CHECK(thrown == nullptr); }
 
+Moment steady_moment() {
+  const auto now = std::chrono::steady_clock::now().time_since_epoch();
+  return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+}
+
+// The scheduler of a lane, which its io_context owns.
+class TurnService final : public asio::execution_context::service {
+ public:
+  // NOLINTNEXTLINE(readability-identifier-naming,cppcoreguidelines-avoid-non-const-global-variables)
+  static inline asio::execution_context::id id;
+
+  explicit TurnService(asio::io_context& lane)
+      : service(lane),
+        scheduler([&lane](TurnScheduler::Task task) { asio::post(lane, std::move(task)); }) {}
+  void shutdown() override {}
+
+  TurnScheduler scheduler;
+};
+
+TurnScheduler& scheduler_of(tcp::socket& socket) {
+  asio::execution_context& context = asio::query(socket.get_executor(), asio::execution::context);
+  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-static-cast-downcast): every lane is an io_context.
+  return asio::use_service<TurnService>(static_cast<asio::io_context&>(context)).scheduler;
+}
+
 }  // namespace
 
 Connection::Connection(tcp::socket socket, ConnectionFacts facts,
                        const SessionFactory& make_session, ConnectionCounters& counters,
                        std::move_only_function<void()> on_closed)
     : socket_(std::move(socket)),
+      turns_(scheduler_of(socket_)),
       closed_(std::make_shared<std::atomic<bool>>(false)),
       facts_(std::move(facts)),
       make_session_(make_session),
       counters_(counters),
       on_closed_(std::move(on_closed)) {
   facts_.closed = closed_;
+  facts_.turn_is_over = [this] { return steady_moment() - turn_start_ >= TurnScheduler::kQuantum; };
 }
 
 Connection::~Connection() {
@@ -188,29 +222,43 @@ void Connection::on_read(const error_code& error, std::size_t bytes) {
 }
 
 void Connection::pump() {
+  if (pump_posted_) return;
+  turns_.may_run(session_->account()) ? take_turn() : pump_later();
+}
+
+void Connection::pump_later() {
+  if (std::exchange(pump_posted_, true)) return;
+  turns_.wait(session_->account(), [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (!self) return;
+    self->pump_posted_ = false;
+    self->take_turn();
+  });
+}
+
+void Connection::take_turn() {
+  turn_start_ = steady_moment();
+  const bool done = advance_session();
+  if (const std::string_view account = session_->account(); !account.empty()) {
+    turns_.charge(account, steady_moment() - turn_start_);
+  }
+  done ? resume_reading() : pump_later();
+}
+
+bool Connection::advance_session() {
   for (std::size_t round = 0; round < kRoundsMax; ++round) {
-    if (closed()) return;
     // Bytes that come after the end are read and discarded: a reset would discard the last replies.
-    if (lingering_) return resume_reading();
+    if (closed() || lingering_) return true;
     const bool more = session_->advance();
     const bool at_bound = !session_->wants_read();
     flush(more);
     charge_buffers();
     // Output that left may have lifted a bound, and requests that were read before may wait there.
     const bool lifted = at_bound && !closed() && !lingering_ && session_->wants_read();
-    if (!more && !lifted) return resume_reading();
+    if (!more && !lifted) return true;
+    if (facts_.turn_is_over()) break;
   }
-  pump_later();
-}
-
-void Connection::pump_later() {
-  if (std::exchange(pump_posted_, true)) return;
-  asio::post(socket_.get_executor(), [weak = weak_from_this()] {
-    const auto self = weak.lock();
-    if (!self) return;
-    self->pump_posted_ = false;
-    self->pump();
-  });
+  return false;
 }
 
 void Connection::flush(bool more) {

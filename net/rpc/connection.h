@@ -11,6 +11,7 @@
 #include <optional>
 #include <vector>
 
+#include "net/rpc/turn_scheduler.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/moment.h"
 #include "net/wire/session.h"
@@ -64,9 +65,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void resume_reading();
   void on_read(const boost::system::error_code& error, std::size_t bytes);
-  // Advances the session and sends its output. If the session has more to do, posts another pump().
+  // Calls take_turn(), now or when the account of the session may work again.
   void pump();
   void pump_later();
+  // Advances the session and sends its output. If the session has more to do, calls pump_later().
+  void take_turn();
+  // Returns false if the session has more to do.
+  [[nodiscard]] bool advance_session();
   // Writes as much as the socket accepts. Closes a finished session, unless it has `more` to do.
   void flush(bool more);
   // Returns false if the socket accepts no more, or is closed.
@@ -74,6 +79,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void linger();
 
   boost::asio::ip::tcp::socket socket_;
+  TurnScheduler& turns_;
+  // When the present turn began.
+  Moment turn_start_ = 0;
   std::shared_ptr<std::atomic<bool>> closed_;
   ConnectionFacts facts_;
   const SessionFactory& make_session_;
@@ -83,7 +91,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::vector<boost::asio::const_buffer> gathered_;
   bool reading_ = false;
   bool writing_ = false;
-  // pump_later() has posted a pump(); nothing is read before it.
+  // pump_later() has queued a turn; nothing is read before it.
   bool pump_posted_ = false;
   // Everything was sent; what the peer still sends is discarded.
   bool lingering_ = false;

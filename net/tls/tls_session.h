@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string_view>
 
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_engine.h"
@@ -47,6 +48,9 @@ class TlsSession final : public Session {
   [[nodiscard]] bool is_trusted() const override { return inner_ && inner_->is_trusted(); }
   [[nodiscard]] std::size_t buffer_bytes() const override {
     return engine_->buffer_bytes() + (inner_ ? inner_->buffer_bytes() : 0);
+  }
+  [[nodiscard]] std::string_view account() const override {
+    return inner_ ? inner_->account() : std::string_view();
   }
   [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
     return !inner_ || inner_->charge_buffers(bytes);

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <vector>
 
 #include "net/wire/moment.h"
@@ -51,6 +52,9 @@ class Door final : public Session {
   }
   [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
     return !guest_ || guest_->charge_buffers(bytes);
+  }
+  [[nodiscard]] std::string_view account() const override {
+    return guest_ ? guest_->account() : std::string_view();
   }
   [[nodiscard]] bool broken() const override { return guest_ ? guest_->broken() : late_; }
   void close() override;

@@ -10,6 +10,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/tls/login.h"
+#include "net/wire/budget.h"
 #include "net/wire/moment.h"
 #include "net/wire/searches.h"
 #include "net/wire/server_session.h"
@@ -20,6 +21,26 @@
 #include "raft/base/payload.h"
 
 namespace lignum::net {
+
+namespace {
+
+// Charges a response while it waits for its connection's turn. Replaces a large one that does not
+// fit by an error. Small ones may report a change, so they always pass.
+void charge_response(wire::Response& response, Grant& memory) {
+  // A message takes this many times more memory than bytes on the wire.
+  constexpr std::size_t kMessageFactor = 6;
+  const std::size_t bytes = response.ByteSizeLong();
+  if (kMessageFactor * bytes <= memory.units()) return;
+  const std::size_t missing = kMessageFactor * bytes - memory.units();
+  if (bytes <= ServerSession::kGatedReplyBytes) return memory.overdraw(missing);
+  const auto grown = memory.grow(missing);
+  if (grown) return;
+  response = {};
+  response.mutable_failure()->set_code(static_cast<std::uint32_t>(grown.error().code()));
+  response.mutable_failure()->set_message(grown.error().message());
+}
+
+}  // namespace
 
 PendingReply::~PendingReply() {
   if (!box_) return;
@@ -32,6 +53,8 @@ PendingReply::~PendingReply() {
 void PendingReply::operator()(wire::Response response, std::vector<Payload> payload) {
   CHECK(box_ != nullptr);
   const auto box = std::move(box_);
+  // Reads have reserved their records.
+  if (memory_ && payload.empty() && !response.has_append()) charge_response(response, *memory_);
   box->put({.id = id_,
             .response = std::move(response),
             .payload = std::move(payload),
@@ -58,6 +81,7 @@ RpcSession::RpcSession(Shared& shared, const ConnectionFacts& facts,
                .lane = facts.lane,
                .closed = facts.closed},
       on_trial_(facts.on_trial),
+      turn_is_over_(facts.turn_is_over),
       replies_(std::make_shared<ReplyBox>(std::move(wake))),
       session_(shared.options, [box = replies_] { box->put({.wakes_only = true}); }) {}
 
@@ -86,12 +110,12 @@ bool RpcSession::advance() {
   if (session_.identity().kind == Identity::Kind::kUnauthenticated && !session_.broken()) {
     session_.set_identity(shared_.handler.identify(context_));
   }
-  std::size_t dispatched = 0;
-  while (dispatched < kDispatchMax) {
+  bool stops_early = false;
+  for (std::size_t dispatched = 1; !stops_early; ++dispatched) {
     auto incoming = session_.next_request();
     if (!incoming) break;
     dispatch(std::move(*incoming));
-    ++dispatched;
+    stops_early = dispatched == kDispatchMax || (turn_is_over_ && turn_is_over_());
   }
   const bool at_bound = !session_.wants_read();
   bool woken = false;
@@ -103,7 +127,7 @@ bool RpcSession::advance() {
     }
   }
   // Requests that were left at a bound have been read already: no further byte may come for them.
-  return woken || dispatched == kDispatchMax || (at_bound && session_.wants_read());
+  return woken || stops_early || (at_bound && session_.wants_read());
 }
 
 bool RpcSession::on_tick(Moment now) {

@@ -11,6 +11,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -199,6 +200,9 @@ class RpcSession final : public Session {
   [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
     return !session_.handshaken() || session_.charge_buffers(bytes);
   }
+  [[nodiscard]] std::string_view account() const override {
+    return session_.identity().lane_account();
+  }
   [[nodiscard]] bool broken() const override { return session_.broken().has_value(); }
   void close() override;
 
@@ -215,6 +219,7 @@ class RpcSession final : public Session {
   RequestContext context_;
   RevocationTimer revocation_;
   const bool on_trial_;
+  const std::function<bool()> turn_is_over_;
   // Counted in Shared.
   // Null unless this session is counted.
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;

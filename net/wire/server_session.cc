@@ -29,9 +29,6 @@ namespace {
 
 using Kind = Identity::Kind;
 
-// Replies up to this size need no grant, because they may report a change. They count as buffers.
-constexpr std::size_t kGatedReplyBytes = std::size_t{16} << 10;
-
 // The memory of a request. Two bytes of a header can be an object of 64 bytes when parsed.
 std::size_t request_cost(std::size_t header_bytes, std::size_t payload_bytes) {
   constexpr std::size_t kUsualHeaderBytes = 256;

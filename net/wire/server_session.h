@@ -45,6 +45,9 @@ namespace lignum::net {
 
 class ServerSession {
  public:
+  // Replies up to this size need no grant, because they may report a change. They count as buffers.
+  static constexpr std::size_t kGatedReplyBytes = std::size_t{16} << 10;
+
   struct Options {
     MessageLimits limits;
     // The reply to a client's hello.

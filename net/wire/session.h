@@ -14,6 +14,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <string_view>
 
 #include "net/wire/moment.h"
 #include "raft/base/payload.h"
@@ -71,6 +72,9 @@ class Session {
   // Charges the client for `bytes`, which is buffer_bytes() of the outermost session. False if they
   // do not fit into its share: close the connection.
   [[nodiscard]] virtual bool charge_buffers(std::size_t /*bytes*/) { return true; }
+  // Names the client whose share of the lane's time advance() uses. Empty if it has no limit. The
+  // view is valid until the next call of a method that is not const.
+  [[nodiscard]] virtual std::string_view account() const { return {}; }
   // True if the peer violated the protocol or missed a deadline.
   [[nodiscard]] virtual bool broken() const = 0;
   // Nothing will be sent any more. `wake` must not be called after this returns. Idempotent.
@@ -96,6 +100,8 @@ struct ConnectionFacts {
   std::size_t lane = 0;
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
+  // For advance() only: true if it has worked long enough and should stop early. May be empty.
+  std::function<bool()> turn_is_over{};
 };
 
 // `wake` makes the connection call advance() soon. It may be called from any thread.

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "net/wire/budget.h"
 #include "net/wire/moment.h"
@@ -33,6 +34,11 @@ struct Identity {
   Kind kind = Kind::kAnonymous;
   // See Account::name.
   std::string name{};
+
+  // For Session::account(). Clients that have not logged in share one.
+  [[nodiscard]] std::string_view lane_account() const {
+    return kind == Kind::kUnauthenticated ? "(unauthenticated)" : std::string_view(name);
+  }
 
   friend bool operator==(const Identity&, const Identity&) = default;
 };

@@ -367,7 +367,8 @@ Replied give_search_hint(const Backend& backend, Exchange& exchange) {
                            Rules::kNewest));
   }
   TRY_ASSIGN(streams, chosen_streams(backend.client, wish.names));
-  TailOptions where;
+  // With a filter, the tail charges the memory to look into each record.
+  TailOptions where{.streams = {}, .filter = [](const ReadRecord&) { return true; }};
   for (const auto& [name, id] : streams) where.streams.push_back(name);
   const auto hint = search_hint(backend.client, where, query.asked_fields());
   boost::json::object body;

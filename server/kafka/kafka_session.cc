@@ -73,6 +73,7 @@ KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shar
                      .closed = facts.closed,
                      .inbox = net::Inbox<Task>(std::move(wake))}),
       account_(link_->shared->options.budgets, [link = link_] { link->inbox.put([] {}); }),
+      turn_is_over_(facts.turn_is_over),
       input_(kLengthBytes, kProduceBytesMax) {
   ++*link_->shared->without_login;
   update_identity();
@@ -126,9 +127,12 @@ bool KafkaSession::advance() {
   if (link_->login == Link::Login::kDone && std::exchange(stranger_, false))
     --*link_->shared->without_login;
   // Each request is started or stops the reading, so the others of the lane get their turn.
-  std::size_t steps = 0;
-  for (send_replies(); steps < 2 * kOpenMax && (start_next() || receive()); ++steps) send_replies();
-  return steps == 2 * kOpenMax;
+  send_replies();
+  for (std::size_t steps = 1; start_next() || receive(); ++steps) {
+    send_replies();
+    if (steps == 2 * kOpenMax || (turn_is_over_ && turn_is_over_())) return true;
+  }
+  return false;
 }
 
 bool KafkaSession::reserve(Bytes start, std::size_t bytes) {

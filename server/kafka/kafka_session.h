@@ -67,6 +67,9 @@ class KafkaSession final : public net::Session {
   [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
     return account_.charge_buffers(bytes);
   }
+  [[nodiscard]] std::string_view account() const override {
+    return account_.identity().lane_account();
+  }
   [[nodiscard]] bool broken() const override { return broken_; }
   void close() override;
 
@@ -102,6 +105,7 @@ class KafkaSession final : public net::Session {
 
   const std::shared_ptr<Link> link_;
   net::SessionAccount account_;
+  const std::function<bool()> turn_is_over_;
   net::ReadBuffer input_;
   std::deque<Waiting> waiting_;
   // Oldest first.

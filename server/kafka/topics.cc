@@ -35,9 +35,11 @@ namespace {
 // Topics that one request may create, change or delete.
 constexpr std::size_t kChangesMax = 1000;
 
-// Settings in one DescribeConfigs response: all of about 10,000 topics. Each takes 200 bytes of
-// memory.
+// Settings in one DescribeConfigs response: all of about 10,000 topics.
 constexpr std::size_t kDescribedSettingsMax = 400'000;
+// The memory of each, which is charged beyond the first few topics.
+constexpr std::size_t kSettingBytes = 256;
+constexpr std::size_t kPrepaidSettings = 1000;
 
 Trouble trouble_of(const Error& error) {
   const auto with = [&error](Code code) {
@@ -288,6 +290,11 @@ void serve(Job<DescribeConfigs>& job) {
             ? settings_of(job, resource)
             : trouble(Code::kPolicyViolation,
                       "too many settings in one request; describe fewer topics at once");
+    if (settings && described >= kPrepaidSettings) {
+      const std::size_t copies = job.request.wants_synonyms ? 2 : 1;
+      const auto grown = job.memory.grow(settings->size() * copies * kSettingBytes);
+      if (!grown) settings = trouble(Code::kPolicyViolation, grown.error().message());
+    }
     if (settings) {
       described += settings->size();
       answer.settings = *std::move(settings);

@@ -106,6 +106,15 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
   // Patterns are expanded from this list, so a node that lags must catch up first. If it cannot, it
   // lists what it knows and says so: the list is also needed during an outage.
   constexpr std::int64_t kCatchUpUs = 2'000'000;
+  // A long page takes milliseconds. Charging it in advance also limits how many one user can queue.
+  constexpr std::size_t kStreamBytes = 512;
+  constexpr std::size_t kPrepaidStreams = 16;
+  constexpr std::size_t kPageBytesMax = std::size_t{2} << 20;
+  const std::size_t streams = router.table()->streams().size();
+  if (call.memory && streams > kPrepaidStreams) {
+    const auto grown = call.memory->grow(std::min(streams * kStreamBytes, kPageBytesMax));
+    if (!grown) return respond(failure(grown.error()));
+  }
   const std::int64_t now = router.now().monotonic_us;
   const std::int64_t by = now + std::min(kCatchUpUs, (call.deadline_monotonic_us - now) / 2);
   auto list = [&router, &access, after = call.request.list_streams().after(), caller = call.caller,
@@ -251,7 +260,15 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
   if (const auto valid = check_stream_name(request.name()); !valid) {
     return respond(failure(valid.error()));
   }
-  if (router.table()->find(request.name()) != nullptr) {
+  const auto table = router.table();
+  if (const net::StreamRoute* const stream = table->find(request.name())) {
+    // The reply, and a task for each shard. The grant of any request covers a few of them.
+    constexpr std::size_t kShardBytes = 512;
+    constexpr std::size_t kPrepaidShards = 16;
+    if (call.memory && stream->shards.size() > kPrepaidShards) {
+      const auto grown = call.memory->grow(stream->shards.size() * kShardBytes);
+      if (!grown) return respond(failure(grown.error()));
+    }
     return describe_known(router, request, std::move(respond));
   }
   // That a stream does not exist may only be said by a catalogue that is not behind.

@@ -41,7 +41,7 @@ TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname = False
 TLS.verify_mode = ssl.CERT_NONE
 USERS = {"admin": ["--admin"], "victim": ["--read", "app", "--write", "app"], "idle": [],
-         "writer": ["--write", "junk"], "limited": ["--write", "junk", "--write-rate", "100KiB/s"],
+         "writer": ["--write", "junk", "--write", "wide"], "limited": ["--write", "junk", "--write-rate", "100KiB/s"],
          "reader": ["--read", "small", "--read", "big", "--read", "packed", "--group", "reader-*"]}
 
 
@@ -117,6 +117,30 @@ def hold(count, seconds, connect, data=b""):
     return "rounds"
 
 
+def native_message(number, body):
+    header = field(1, number) + body
+    prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(header), 0)
+    return prefix + struct.pack("<I", crc32c(prefix + header)) + header
+
+
+@functools.cache
+def repeated_request(body):
+    return b"".join(native_message(number, body) for number in range(2, 2000))
+
+
+def pipeline(target, user, body):
+    """Sends one native request many times at once, and discards the replies for two seconds."""
+    with target.dial(target.port, True, "lignum") as connection:
+        login = field(1, user) + field(2, target.keys[user])
+        connection.sendall(native_message(1, field(10, field(1, 1) + field(4, login))))
+        connection.recv(65536)
+        connection.sendall(repeated_request(body))
+        end = time.monotonic() + 2
+        while time.monotonic() < end and connection.recv(65536):
+            pass
+    return "rounds"
+
+
 def commit_offsets(target):
     """Fills the table of consumer offsets with large commits of new groups."""
     with target.kafka_login("reader") as connection:
@@ -139,9 +163,7 @@ def attacks(target):
                                ' | label_format a="{{.a}}{{.a}}{{.a}}{{.a}}"' * 8 + ' | line_format "{{.a}}"')
     pattern = urllib.parse.quote('~"[a-f].{999}[0-9].{999}[a-f].{999}[^0-9a-f]"')
     costly = urllib.parse.quote('~"[0-7].{20}[g-z]"')
-    hello = field(1, 1) + field(10, field(1, 1) + field(2, "bench"))
-    prefix = b"LGNM\1\0\0\0" + struct.pack("<II", len(hello), 0)
-    unfinished = (prefix + struct.pack("<I", crc32c(prefix + hello)) + hello +
+    unfinished = (native_message(1, field(10, field(1, 1) + field(2, "bench"))) +
                   b"LGNM\1\0\0\0" + struct.pack("<III", 0, 15 * MIB, 0) + bytes(MIB))
     return {
         "append-bomb": (2, bind(call, "writer", junk + "?field=f=" + "x" * 60_000, gzip.compress(b"a\n" * 70_000), GZIP)),
@@ -152,6 +174,8 @@ def attacks(target):
         "slow-scan": (8, bind(call, "reader", "/v1/streams/big/counts?query=" + costly, timeout=3)),
         "slow-last": (4, bind(call, "reader", "/v1/streams/big/records?last=5&query=" + costly, timeout=3)),
         "count-bomb": (4, bind(call, "reader", "/v1/streams/packed/counts?by=a&query=a:0", timeout=3)),
+        "describe-flood": (4, bind(pipeline, target, "writer", field(19, field(1, "wide")))),
+        "stat-flood": (8, bind(pipeline, target, "limited", field(22, b""))),
         "offsets": (4, bind(commit_offsets, target)),
         "anonymous-native": (1, bind(hold, 40, 4, bind(target.dial, target.port, True, "lignum"), unfinished)),
         "anonymous-page": (1, bind(hold, 300, 4, secure_web, head(None, "GET", "/") * 60)),
@@ -240,7 +264,7 @@ def run(node, options):
                                node.endpoint, *words], env=os.environ | {"LOGCTL_CONFIG": str(node.folder / "none")},
                               input=text, capture_output=True, text=True, check=True).stdout
     target = Target(node, {name: key_in(logctl("users", "add", name, *rights)) for name, rights in USERS.items()})
-    for stream, shards in ("app", 1), ("big", 1), ("small", 16), ("junk", 1), ("packed", 1):
+    for stream, shards in ("app", 1), ("big", 1), ("small", 16), ("junk", 1), ("packed", 1), ("wide", 1024):
         logctl("streams", "create", stream, "--shards", str(shards), "--retention-bytes", "256MiB")
     logctl("append", "small", text="x\n" * 100)
     logctl("append", "big", text="\n".join(random.randbytes(250_000).hex() for _ in range(8)))

@@ -62,6 +62,7 @@ add_library(lignum_raw_client STATIC raw_client.cc)
 target_link_libraries(lignum_raw_client PUBLIC lignum_flags lignum_wire)
 
 lignum_test(rpc_server_tests SOURCES lanes_tests.cc rpc_hostile_tests.cc rpc_server_tests.cc
+  turn_scheduler_tests.cc
   LIBRARIES lignum_raw_client lignum_client lignum_rpc lignum_formats fmt::fmt LABELS unit threads)
 
 # Run by hand.

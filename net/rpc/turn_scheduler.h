@@ -1,0 +1,59 @@
+#pragma once
+
+// Shares the CPU time of one lane fairly among the accounts whose connections it serves.
+//
+// A small request can cost milliseconds, and one user can have thousands of connections. So each
+// account may work for one quantum, over all its connections, and must then wait until the lane has
+// run everything else that is ready. This is deficit round robin (Shreedhar and Varghese, 1995).
+
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/wire/moment.h"
+
+namespace lignum::net {
+
+// Used on its lane only. Reads no clock: connections measure their own turns.
+class TurnScheduler {
+ public:
+  using Task = std::move_only_function<void()>;
+
+  static constexpr Moment kQuantum = 2 * kMillisecond;
+  // A longer turn was probably preempted by the system, which is not the account's fault.
+  static constexpr Moment kDebtMax = 10 * kQuantum;
+
+  // `post` runs a task on the lane, after those that are ready now. It must not run one after the
+  // scheduler was destroyed.
+  explicit TurnScheduler(std::function<void(Task)> post) : post_(std::move(post)) {}
+
+  // False if a connection of the account has to wait().
+  [[nodiscard]] bool may_run(std::string_view account) const;
+  // Records the duration of a turn.
+  void charge(std::string_view account, Moment duration);
+  // Calls `turn` once the account may work again, after its turns that wait already.
+  void wait(std::string_view account, Task turn);
+
+ private:
+  // With more accounts, a round removes the idle ones.
+  static constexpr std::size_t kIdleAccountsMax = 1024;
+
+  struct Ledger {
+    Moment used = 0;
+    std::deque<Task> waiting;
+  };
+
+  [[nodiscard]] Ledger& ledger_of(std::string_view account);
+  void post_round();
+  void run_round();
+
+  const std::function<void(Task)> post_;
+  std::map<std::string, Ledger, std::less<>> ledgers_;
+  bool round_posted_ = false;
+};
+
+}  // namespace lignum::net
