@@ -53,7 +53,7 @@ Moment steady_moment() {
 // The scheduler of a lane, which its io_context owns.
 class TurnService final : public asio::execution_context::service {
  public:
-  // NOLINTNEXTLINE(readability-identifier-naming,cppcoreguidelines-avoid-non-const-global-variables)
+  // NOLINTNEXTLINE(*-identifier-naming,*-non-const-global-variables): as Asio requires.
   static inline asio::execution_context::id id;
 
   explicit TurnService(asio::io_context& lane)
