@@ -6,11 +6,13 @@ lignum_test(http_service_tests
   SOURCES access_tests.cc certificate_tests.cc gate_tests.cc http_service_tests.cc loki_reading_tests.cc record_sender_tests.cc repeated_push_tests.cc
   APART http_client.cc
   LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
-# It replaces operator new.
-lignum_test(http_memory_tests
-  SOURCES request_memory_tests.cc
-  APART http_client.cc
-  LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
+# It replaces operator new, as the sanitizers do.
+if(NOT LIGNUM_SANITIZE)
+  lignum_test(http_memory_tests
+    SOURCES request_memory_tests.cc
+    APART http_client.cc
+    LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
+endif()
 
 # These scripts need only Python's standard library.
 find_program(PYTHON3 python3)
