@@ -28,7 +28,6 @@
 #include "net/reading/reverse_tail.h"
 #include "net/reading/search_hint.h"
 #include "net/reading/stream_choice.h"
-#include "net/text/quantity_text.h"
 #include "net/text/time_zone.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -247,12 +246,7 @@ void RecordSender::run() {
     exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
   while (!enough() && exchange_.is_open()) {
     const auto item = tail_.next(piece_.empty() ? kIdleWait : std::chrono::milliseconds(0));
-    if (!item) {
-      // The tail may be past a record that there was no memory to filter.
-      const Errc code = item.error().code();
-      const bool no_memory = code == Errc::kOverloaded || code == Errc::kTooLarge;
-      return no_memory ? refuse(item.error()) : fail_with(item.error());
-    }
+    if (!item) return fail_with(item.error());
     if (std::holds_alternative<Tail::End>(*item)) break;
     if (const auto* record = std::get_if<ReadRecord>(&*item)) {
       // The tail's cursor is past this record, so the records before it are not sent either.
@@ -346,6 +340,8 @@ void RecordSender::refuse(const Error& error) {
 void RecordSender::fail_with(const Error& error) {
   // A node that stops ends the connection, and the client connects to another one.
   if (!exchange_.is_open()) return exchange_.abort();
+  // The tail's cursor may be past a record that there was no memory to filter.
+  if (error.code() == Errc::kOverloaded || error.code() == Errc::kTooLarge) return refuse(error);
   flush(tail_.short_cursor());
   const std::string body = reply_to(error).body;
   if (!options_.events) {

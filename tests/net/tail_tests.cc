@@ -12,9 +12,7 @@
 #include <random>
 #include <string>
 #include <string_view>
-#include <tuple>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "net/client/call.h"
@@ -25,13 +23,8 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/moment.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/format/compression.h"
 #include "storage/format/level.h"
-#include "storage/format/record.h"
-#include "storage/format/record_batch_builder.h"
-#include "storage/format/record_batch_reader.h"
 #include "tests/net/sim_world.h"
 #include "tests/net/tail_world.h"
 
