@@ -148,16 +148,27 @@ Result<void> check_not_rotated(net::BackupFolder& folder, const std::string& nam
                   name, key));
 }
 
+// The latest time of a backup that --at allows, if it was given.
+Result<std::optional<TimeUs>> latest_time(const RestoreRequest& request, TimeUs now) {
+  if (request.at.empty()) return std::nullopt;
+  TRY_ASSIGN(time, parse_time(request.at, now));
+  // 18:00:05 also means a backup of 18:00:05.3.
+  constexpr TimeUs kSecondUs = 1'000'000;
+  return time % kSecondUs == 0 ? time + kSecondUs - 1 : time;
+}
+
+// Names begin with the time, so a damaged backup after `until` does not matter.
+bool is_later(const Result<schema::BackupRecord>& backup, const std::string& name,
+              std::optional<TimeUs> until) {
+  if (!until) return false;
+  if (backup) return backup->moment_us() > *until;
+  return name.substr(0, name.find('-')) > net::backup_time(*until);
+}
+
 // The newest backup that fits the request.
 Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
                       net::BackupStore& store, const net::BackupKeys& keys) {
-  std::optional<TimeUs> until;
-  if (!request.at.empty()) {
-    TRY_ASSIGN(time, parse_time(request.at, parts.now.wall_us));
-    // 18:00:05 also means a backup of 18:00:05.3.
-    constexpr TimeUs kSecondUs = 1'000'000;
-    until = time % kSecondUs == 0 ? time + kSecondUs - 1 : time;
-  }
+  TRY_ASSIGN(until, latest_time(request, parts.now.wall_us));
   TRY_ASSIGN(cluster, choose_cluster(request, store));
   net::BackupFolder folder(store, cluster, keys);
   TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
@@ -165,11 +176,7 @@ Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
   for (const auto& [name, file] : files | std::views::reverse) {
     if (request.old_cluster_is_gone) TRY(check_not_rotated(folder, name));
     auto read = read_accepted(folder, name, request, parts);
-    // Names begin with the time: a damaged backup after `until` does not matter.
-    const bool is_later =
-        until && (read ? read->moment_us() > *until
-                       : name.substr(0, name.find('-')) > net::backup_time(*until));
-    if (is_later) continue;
+    if (is_later(read, name, until)) continue;
     // The operator has deleted a damaged file, as 'logctl backup verify' advises.
     if (!read && file.deleted && read.error().code() == Errc::kCorrupt) continue;
     if (!read && file.deleted && read.error().code() == Errc::kUnauthenticated) {

@@ -1,6 +1,6 @@
 #include "server/http/connection.h"
 
-#include <netinet/in.h>
+#include <netinet/in.h>  // IWYU pragma: keep
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
@@ -159,7 +159,8 @@ asio::awaitable<bool> Connection::send(std::string_view bytes, Clock::time_point
     const Transport::Transfer sent = transport_.write(bytes, false);
     bytes.remove_prefix(sent.bytes);
     const bool open = co_await resume_after(sent.status, deadline);
-    if (!open) co_return bytes.empty();
+    const bool is_complete = bytes.empty();
+    if (!open) co_return is_complete;
   }
   co_return true;
 }

@@ -14,7 +14,6 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
-#include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -26,7 +25,6 @@
 #include "server/kafka/topic_config.h"
 #include "server/meta/stream_config.h"
 #include "server/meta/stream_settings.h"
-#include "server/service/call.h"
 
 namespace lignum::server::kafka {
 
