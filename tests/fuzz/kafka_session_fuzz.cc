@@ -50,15 +50,18 @@ class Play {
     for (auto& each : peers_) each.reset();
     node_.world.advance(net::kSecond);
     CHECK(!node_.world.dead);
-    CHECK(broker_->held() == 0);
     CHECK(*broker_->shared->without_login == 0);
     for (const GroupId group : {GroupId(1), GroupId(2)}) {
       CHECK(node_.host().router().on_group(group, [](DataGroup& data) {
         CHECK(data.status().damage.empty());
         CHECK(data.open_work().reads_parked == 0);
+        // As in Kafka, a JoinGroup or SyncGroup request outlives its connection until the
+        // rebalance ends. So does its grant.
+        data.coordinator().end();
       }));
     }
     node_.world.run();
+    CHECK(broker_->held() == 0);
   }
 
  private:
