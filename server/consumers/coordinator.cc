@@ -16,6 +16,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/hash_ring.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -50,8 +51,25 @@ std::optional<ConsumersHome> find_home(const net::RoutingTable& table, const std
                        .group = stream->shards[shard.value()]};
 }
 
-Coordinator::Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks)
-    : replica_(replica), ports_(ports), state_(state), hooks_(std::move(hooks)) {}
+Coordinator::Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks,
+                         ConsumerLimits limits)
+    : replica_(replica),
+      ports_(ports),
+      state_(state),
+      hooks_(std::move(hooks)),
+      limits_(std::move(limits)) {
+  if (!limits_.memory) return;
+  // No user has such a name.
+  memory_ = *limits_.memory->try_acquire(
+      {.name = "(consumer groups)", .direction = net::Account::Direction::kWrite}, 0);
+}
+
+void Coordinator::charge_memory() {
+  const std::size_t bytes = state_.consumers().bytes() + member_bytes_;
+  // A replica cannot refuse its state. The limits bound it.
+  if (bytes > memory_.units()) memory_.overdraw(bytes - memory_.units());
+  if (bytes < memory_.units()) memory_.shrink(memory_.units() - bytes);
+}
 
 void Coordinator::begin() {
   end();
@@ -89,19 +107,20 @@ void Coordinator::settle(Lives::iterator live) {
   member_bytes_ += added;
   creator_bytes_[creator] += added;
   if (creator_bytes_.at(creator) == 0) creator_bytes_.erase(creator);
+  charge_memory();
   if (auto unsaved = members.take_unsaved(now_us())) {
     const bool empty = unsaved->empty();
     if (empty) unsaved = encode_empty(live->first, members.protocol_type());
     // The outcome may come at once, and settles it again.
-    return propose(live->first.home, encode_set_members(live->first, *unsaved, creator),
-                   EntryUse::kTakesSpace,
-                   [this, live, empty, reign = reign_](Decision<void> outcome) {
-                     if (reign != reign_) return;
-                     // It is smaller than any members, so none are stored that it must replace.
-                     if (empty && !outcome && outcome.error() == Denial::kFull) outcome = {};
-                     live->second.members.saved(outcome, now_us());
-                     settle(live);
-                   });
+    return propose(
+        live->first.home, encode_set_members(live->first, *unsaved, creator, limits_.shard_bytes),
+        EntryUse::kTakesSpace, [this, live, empty, reign = reign_](Decision<void> outcome) {
+          if (reign != reign_) return;
+          // It is smaller than any members, so none are stored that it must replace.
+          if (empty && !outcome && outcome.error() == Denial::kFull) outcome = {};
+          live->second.members.saved(outcome, now_us());
+          settle(live);
+        });
   }
   if (members.is_over()) {
     lives_.erase(live);
@@ -157,12 +176,13 @@ bool Coordinator::has_room(const Live& live, const schema::ConsumerMember& membe
   const std::size_t bytes = Membership::bytes_of(member);
   // Members that join again have a higher limit, so that new ones cannot block a rebalance.
   const std::size_t factor = member.id().empty() ? 1 : 2;
-  if (live.creator.empty()) return member_bytes_ + bytes <= factor * kMemberBytesMax;
+  if (live.creator.empty()) return member_bytes_ + bytes <= factor * limits_.member_bytes;
   const std::size_t added = bytes - std::min(bytes, live.members.bytes_replaced_by(member));
   if (added == 0) return true;
   // The rule of net/wire/budget.h: afterwards the creator holds no more than remains free.
   const auto held = creator_bytes_.find(live.creator);
-  const std::size_t free = kMemberBytesMax - std::min(kMemberBytesMax, member_bytes_ + added);
+  const std::size_t free =
+      limits_.member_bytes - std::min(limits_.member_bytes, member_bytes_ + added);
   return added + (held == creator_bytes_.end() ? 0 : held->second) <= factor * free;
 }
 
@@ -224,8 +244,8 @@ void Coordinator::commit(const ConsumerKey& key, const Claim& claim,
                                    : live->second.members.check_commit(claim, now_us());
   }
   if (!allowed || offsets.empty()) return tell(allowed);
-  propose(key.home, encode_commit_offsets(key, offsets, claim.user), EntryUse::kTakesSpace,
-          std::move(tell));
+  propose(key.home, encode_commit_offsets(key, offsets, claim.user, limits_.shard_bytes),
+          EntryUse::kTakesSpace, std::move(tell));
 }
 
 void Coordinator::forget(const ConsumerKey& key, Tell<void> tell) {
@@ -305,6 +325,8 @@ std::vector<std::string> Coordinator::names(ShardKey home) const {
 }
 
 std::optional<std::int64_t> Coordinator::on_timer(const Now& now) {
+  // Covers a start, a snapshot and a lost leadership.
+  charge_memory();
   if (!replica_.admitting()) {
     // A replica that halts does not report that it has lost the leadership.
     if (!lives_.empty()) end();

@@ -11,6 +11,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -44,6 +45,16 @@ struct ConsumersView {
   TimeUs active = 0;
 };
 
+// The memory that consumer groups may take on a node, in bytes.
+struct ConsumerLimits {
+  // The stored offsets and members in one shard.
+  std::size_t shard_bytes = ConsumerTable::kShardBytesMax;
+  // The live members in one data group. Those that join again may reach twice as much.
+  std::size_t member_bytes = std::size_t{32} << 20;
+  // What both take now is charged to this pool, on every replica. Empty: it is not charged.
+  std::optional<net::Budget> memory{};
+};
+
 // Serves the consumer groups in the shards of one data group, while this replica leads it.
 //
 // Owned by the data group; called on its lane. Offsets, and the members after each rebalance, go
@@ -58,9 +69,6 @@ class Coordinator {
   static constexpr std::int64_t kKeptMs = std::int64_t{7} * 24 * 3'600'000;
   // A consumer group without members and offsets is forgotten after so long, as in Kafka.
   static constexpr std::int64_t kEmptyKeptMs = 600'000;
-  // Limit for the memory of all members. Those that join again may reach twice as much. The
-  // consumer groups of one creator get a share of it; see has_room().
-  static constexpr std::size_t kMemberBytesMax = std::size_t{32} << 20;
   // Time limit of a commit, and of a confirmation.
   static constexpr std::int64_t kDeadlineUs = 5'000'000;
   static constexpr std::int64_t kTidyEveryUs = 60'000'000;
@@ -74,13 +82,17 @@ class Coordinator {
   };
 
   // The references must outlive it.
-  Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks);
+  Coordinator(Replica& replica, Ports& ports, const ShardState& state, Hooks hooks,
+              ConsumerLimits limits);
 
   // This replica begins to admit, or does not any more.
   void begin();
   void end();
   // Returns when to call it next, in monotonic microseconds.
   std::optional<std::int64_t> on_timer(const Now& now);
+
+  // Updates the charge to the memory pool. Called on every replica after its state has changed.
+  void charge_memory();
 
   // See Membership.
   void join(const ConsumerKey& key, JoinWish wish, Tell<Generation> tell);
@@ -137,6 +149,8 @@ class Coordinator {
   Ports& ports_;
   const ShardState& state_;
   const Hooks hooks_;
+  const ConsumerLimits limits_;
+  net::Grant memory_;
   // The consumer groups with members.
   Lives lives_;
   std::size_t member_bytes_ = 0;

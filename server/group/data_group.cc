@@ -117,7 +117,8 @@ DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
            .stamped_before =
                [this](std::int64_t age_ms) {
                  return retainer_.ages().appended_before(age_ms, ports_.now());
-               }}),
+               }},
+          hooks_.consumer_limits),
       idle_work_(replica_, ports),
       members_(replica_, hooks_.catalogue),
       spread_(replica_, [wanted = hooks_.catalogue.wanted] { return wanted().voters; }) {}
@@ -565,6 +566,7 @@ void DataGroup::on_applied(const Entry& entry) {
   std::optional<ShardKey> changed;
   if (entry.header.kind == EntryKind::kBatch) changed = entry.header.shard;
   if (entry.header.kind == EntryKind::kCommand) {
+    coordinator_.charge_memory();
     if (const auto shard = shard_of_command(entry.payload.bytes())) {
       forget_below_start(*shard);
       reader_.on_bounds_changed(*shard);

@@ -53,6 +53,7 @@ struct DataGroupHooks {
   std::function<std::string(StreamId)> name_of = [](StreamId /*stream*/) { return std::string(); };
   // True if it is certain that the stream was deleted.
   std::function<bool(StreamId)> is_deleted = [](StreamId /*stream*/) { return false; };
+  ConsumerLimits consumer_limits{};
 };
 
 // A Raft group that holds shards of streams and serves all requests for them.

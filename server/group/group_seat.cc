@@ -193,7 +193,8 @@ DataGroupHooks GroupSeat::hooks() {
               [&router](StreamId stream) {
                 const auto table = router.table();
                 return table && table->is_deleted(stream);
-              }};
+              },
+          .consumer_limits = shared_.host.consumer_limits};
 }
 
 void GroupSeat::when_current(Task task) const {

@@ -15,6 +15,7 @@
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/base/ports.h"
+#include "server/consumers/coordinator.h"
 #include "server/group/data_directory.h"
 #include "server/group/meta_group.h"
 #include "server/group/stream_sizes.h"
@@ -69,6 +70,7 @@ struct GroupHostParts {
   std::string cluster_key{};
   // Number of producers that a shard remembers. The same on all nodes of a cluster, for ever.
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
+  ConsumerLimits consumer_limits{};
   // For every group. Node and group are mixed into the seed. Use a new seed at every start.
   raft::Options raft;
   // Duration of a tick of the consensus cores.

@@ -30,6 +30,7 @@
 #include "server/base/ports.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
+#include "server/shard/consumer_table.h"
 
 namespace lignum::server {
 
@@ -205,6 +206,9 @@ MemoryPlan plan_memory(std::optional<std::uint64_t> asked, std::uint64_t limit,
   plan.internal = std::max(rest / 8, kInternalMin);
   plan.callers = std::max(rest - std::min<std::uint64_t>(rest, plan.internal), kCallersMin);
   plan.planned = reserved + plan.internal + plan.callers;
+  // Each is an eighth of the total if this node has all shards.
+  plan.consumer_shard = plan.total / 8 / kConsumersShards;
+  plan.consumer_members = plan.total / 8 / std::clamp(groups, 1U, kConsumersShards);
   plan.kept = std::clamp<std::uint64_t>(plan.total / 64, kKeptMin, kKeptMax);
   return plan;
 }

@@ -60,6 +60,8 @@ inline constexpr std::size_t kFilesBesideConnections = 4096;
 //     logins    connections that have not authenticated (net::LoginSlots)
 //     internal  requests of the nodes' own clients (net::Budgets::internal_memory)
 //     callers   the rest: requests, replies and connection buffers (net::Budgets::memory)
+//
+// Consumer groups are charged to the callers' pool as they grow, within limits of their own.
 struct MemoryPlan {
   static constexpr std::uint64_t kDefault = std::uint64_t{512} << 20;
   static constexpr std::uint64_t kFixed = std::uint64_t{32} << 20;
@@ -74,6 +76,9 @@ struct MemoryPlan {
   std::size_t finder = 0;
   // For each group.
   std::size_t cache = 0;
+  // See ConsumerLimits: for each shard of consumer groups, and for each data group.
+  std::size_t consumer_shard = 0;
+  std::size_t consumer_members = 0;
   // How much freed memory malloc may keep, in one piece.
   std::size_t kept = 0;
 };

@@ -62,7 +62,7 @@ Answer reply_to_decision(Decision<void> decision, DataGroup& group) {
     case Denial::kFull:
       return failure(Error(Errc::kTooLarge,
                            "there is no room for more offsets of consumer groups; "
-                           "delete those that are not needed"));
+                           "delete those that are not needed, or raise limits.memory"));
     case Denial::kHasMembers:
     case Denial::kUnknownMember:
       return failure(

@@ -84,7 +84,8 @@ bool has_content(const StoredConsumers& stored) {
 }
 
 std::size_t bytes_of_consumers(const ConsumerKey& key, const StoredConsumers& stored) {
-  return kConsumersBytes + key.name.size() + stored.offset_bytes + stored.members.size();
+  return kConsumersBytes + key.name.size() + stored.offset_bytes +
+         stored.offsets.size() * ConsumerTable::kOffsetOverheadBytes + stored.members.size();
 }
 
 template <class Fill>
@@ -117,17 +118,19 @@ void forget_stored(const schema::ForgetConsumers& forget, StoredConsumers& store
 }  // namespace
 
 Payload encode_commit_offsets(const ConsumerKey& key, const CommittedOffsets& offsets,
-                              const std::string& user) {
+                              const std::string& user, std::size_t shard_bytes_max) {
   return encode_for(key, [&](schema::ConsumerCommand& body) {
     body.set_user(user);
+    body.set_shard_bytes_max(shard_bytes_max);
     encode_offsets(offsets, *body.mutable_commit()->mutable_offsets());
   });
 }
 
 Payload encode_set_members(const ConsumerKey& key, const std::string& members,
-                           const std::string& user) {
+                           const std::string& user, std::size_t shard_bytes_max) {
   return encode_for(key, [&](schema::ConsumerCommand& body) {
     body.set_user(user);
+    body.set_shard_bytes_max(shard_bytes_max);
     body.set_members(members);
   });
 }
@@ -165,7 +168,8 @@ void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs stamp) 
   if (!fresh) uncount(key, stored);
   const std::string creator = stored.creator;
   if (creator.empty()) stored.creator = command.user();
-  const std::size_t room = room_for(key, stored);
+  const std::size_t room = room_for(
+      key, stored, command.shard_bytes_max() == 0 ? kShardBytesMax : command.shard_bytes_max());
   if (command.has_forget()) {
     forget_stored(command.forget(), stored);
     last_fitted_ = true;
@@ -183,12 +187,19 @@ void ConsumerTable::apply(const schema::ConsumerCommand& command, TimeUs stamp) 
   changed_.insert(key);
 }
 
-std::size_t ConsumerTable::room_for(const ConsumerKey& key, const StoredConsumers& stored) const {
+std::size_t ConsumerTable::bytes() const {
+  std::size_t sum = 0;
+  for (const auto& [home, bytes] : bytes_) sum += bytes;
+  return sum;
+}
+
+std::size_t ConsumerTable::room_for(const ConsumerKey& key, const StoredConsumers& stored,
+                                    std::size_t shard_bytes_max) const {
   const auto with_it = [&](const auto& sizes, const auto& owner) {
     const auto found = sizes.find(owner);
     return bytes_of_consumers(key, stored) + (found == sizes.end() ? 0 : found->second);
   };
-  const std::size_t free = kShardBytesMax - std::min(kShardBytesMax, with_it(bytes_, key.home));
+  const std::size_t free = shard_bytes_max - std::min(shard_bytes_max, with_it(bytes_, key.home));
   if (stored.creator.empty()) return free;
   const std::size_t held = with_it(creator_bytes_, std::pair(key.home, stored.creator));
   return (free - std::min(free, held)) / 2;
@@ -210,11 +221,15 @@ bool ConsumerTable::commit(const schema::ConsumerCommand& command, std::size_t r
                            StoredConsumers& stored) {
   CommittedOffsets offsets = decode_offsets(command.commit().offsets());
   std::size_t bytes = stored.offset_bytes + bytes_of_offsets(offsets);
+  std::size_t overhead = 0;
   for (const auto& [shard, committed] : offsets) {
-    const auto before = stored.offsets.find(shard);
-    if (before != stored.offsets.end()) bytes -= kOffsetBytes + before->second.text.size();
+    if (const auto before = stored.offsets.find(shard); before != stored.offsets.end()) {
+      bytes -= kOffsetBytes + before->second.text.size();
+    } else {
+      overhead += kOffsetOverheadBytes;
+    }
   }
-  if (bytes > std::min(kPartBytesMax, stored.offset_bytes + room)) return false;
+  if (bytes > kPartBytesMax || bytes + overhead > stored.offset_bytes + room) return false;
   for (auto& [shard, committed] : offsets) stored.offsets[shard] = std::move(committed);
   stored.offset_bytes = bytes;
   return true;

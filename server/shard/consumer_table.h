@@ -64,11 +64,14 @@ struct StoredConsumers {
 };
 
 // Payloads of kCommand entries; see ConsumerCommand in net/proto/commands.proto. `user` becomes
-// the creator of a consumer group that has none.
+// the creator of a consumer group that has none. `shard_bytes_max` is the limit for all consumer
+// groups of the shard; 0 means ConsumerTable::kShardBytesMax.
 [[nodiscard]] Payload encode_commit_offsets(const ConsumerKey& key, const CommittedOffsets& offsets,
-                                            const std::string& user = {});
+                                            const std::string& user = {},
+                                            std::size_t shard_bytes_max = 0);
 [[nodiscard]] Payload encode_set_members(const ConsumerKey& key, const std::string& members,
-                                         const std::string& user = {});
+                                         const std::string& user = {},
+                                         std::size_t shard_bytes_max = 0);
 [[nodiscard]] Payload encode_forget_consumers(const ConsumerKey& key,
                                               std::optional<TimeUs> idle_since);
 [[nodiscard]] Payload encode_forget_streams(const ConsumerKey& key,
@@ -88,11 +91,14 @@ class ConsumerTable {
   // Limit for the offsets of one consumer group, and for its members. So its pair fits into an
   // image and into a message.
   static constexpr std::size_t kPartBytesMax = std::size_t{4} << 20;
-  // Limit for all consumer groups of one shard. Those of one creator may grow only while they take
+  // Default limit for the memory of all consumer groups of one shard. The leader puts its own into
+  // each command, so all replicas decide alike. Those of one creator may grow only while they take
   // no more than remains free (the rule of net/wire/budget.h).
   static constexpr std::size_t kShardBytesMax = std::size_t{16} << 20;
   // What an offset counts, without its text.
   static constexpr std::size_t kOffsetBytes = 48;
+  // What an offset takes in memory beyond that. It does not count against kPartBytesMax.
+  static constexpr std::size_t kOffsetOverheadBytes = 64;
 
   using Groups = std::map<ConsumerKey, StoredConsumers>;
 
@@ -106,6 +112,8 @@ class ConsumerTable {
   // Null if nothing is stored. Valid until the next change.
   [[nodiscard]] const StoredConsumers* find(const ConsumerKey& key) const;
   [[nodiscard]] const Groups& groups() const { return groups_; }
+  // The approximate memory of all consumer groups, in bytes.
+  [[nodiscard]] std::size_t bytes() const;
 
   // As in StateMachine. restore() returns the consumer group that it has added.
   void take_changes(std::vector<storage::StateWrite>& writes);
@@ -126,7 +134,8 @@ class ConsumerTable {
                                         StoredConsumers& stored);
 
   // Returns by how many bytes a consumer group may grow. It must not be counted at the moment.
-  [[nodiscard]] std::size_t room_for(const ConsumerKey& key, const StoredConsumers& stored) const;
+  [[nodiscard]] std::size_t room_for(const ConsumerKey& key, const StoredConsumers& stored,
+                                     std::size_t shard_bytes_max) const;
   // Add a consumer group to the sizes below, and remove it.
   void count(const ConsumerKey& key, const StoredConsumers& stored);
   void uncount(const ConsumerKey& key, const StoredConsumers& stored);

@@ -120,7 +120,7 @@ TEST_F(ConsumerTableTest, ACommandAboveTheLimitOfAGroupChangesNothing) {
 }
 
 TEST_F(ConsumerTableTest, ACreatorHoldsNoMoreThanRemainsFree) {
-  const CommittedOffsets large = offsets_of_size(ConsumerTable::kShardBytesMax / 8 - 300);
+  const CommittedOffsets large = offsets_of_size(ConsumerTable::kShardBytesMax / 8 - 364);
   for (const char* name : {"a", "b", "c", "d"})
     EXPECT_TRUE(apply(encode_commit_offsets(named(name), large, "eve")));
   // A replica that has restarted must decide in the same way.
@@ -151,7 +151,7 @@ TEST_F(ConsumerTableTest, TheFirstUserBecomesTheCreatorAndABackupKeepsIt) {
 }
 
 TEST_F(ConsumerTableTest, AFullShardTakesOnlyWhatDoesNotGrow) {
-  const CommittedOffsets large = offsets_of_size(ConsumerTable::kShardBytesMax / 4 - 300);
+  const CommittedOffsets large = offsets_of_size(ConsumerTable::kShardBytesMax / 4 - 364);
   for (const char* name : {"a", "b", "c", "d"})
     EXPECT_TRUE(apply(encode_commit_offsets(named(name), large)));
   // A replica that has restarted must decide in the same way.
@@ -164,6 +164,24 @@ TEST_F(ConsumerTableTest, AFullShardTakesOnlyWhatDoesNotGrow) {
   }
   apply(encode_forget_consumers(named("a"), std::nullopt));
   EXPECT_TRUE(apply(encode_commit_offsets(named("e"), large)));
+}
+
+TEST_F(ConsumerTableTest, AppliesTheLimitInTheCommandAndCountsTheOverheadOfOffsets) {
+  constexpr std::size_t kLimit = 100'000;
+  const auto commit = [&](std::uint32_t first, std::uint32_t count, std::size_t limit) {
+    CommittedOffsets offsets;
+    for (std::uint32_t i = 0; i < count; ++i) offsets[shard_key(1, first + i)] = {.offset = 1};
+    return apply(encode_commit_offsets(named("g"), offsets, "", limit));
+  };
+  EXPECT_FALSE(commit(0, 900, kLimit));
+  EXPECT_TRUE(commit(0, 800, kLimit));
+  restart();
+  EXPECT_EQ(state.consumers().bytes(), 256 + 1 + 800 * 112U);
+  EXPECT_FALSE(commit(800, 100, kLimit));
+  EXPECT_FALSE(apply(encode_set_members(named("g"), std::string(20'000, 'm'), "", kLimit)));
+  // A new leader may have less memory. Existing offsets can still be committed.
+  EXPECT_TRUE(commit(0, 800, kLimit / 2));
+  EXPECT_TRUE(commit(800, 100, 2 * kLimit));
 }
 
 TEST_F(ConsumerTableTest, GroupsGoWithTheirShard) {

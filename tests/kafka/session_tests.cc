@@ -164,7 +164,7 @@ TEST_F(KafkaSessions, AForgottenProducerContinuesWithItsNextEpoch) {
 TEST_F(KafkaSessions, MembersThatJoinAgainCannotGrowWithoutLimit) {
   constexpr std::size_t kLarge = Membership::kBytesMax - 4096;
   // More than fit into the two data groups.
-  std::vector<JoinGroup> joins(4 * Coordinator::kMemberBytesMax / kLarge + 2, join_of());
+  std::vector<JoinGroup> joins(4 * ConsumerLimits().member_bytes / kLarge + 2, join_of());
   for (std::size_t i = 0; i < joins.size(); ++i) {
     joins[i].group = std::to_string(i);
     joins[i].member = client->call(joins[i]).member;
