@@ -49,7 +49,7 @@ void TailReader::fail(Error error) {
 
 Result<void> TailReader::report_memory() {
   // With its entries in the merge, in requests and in a cursor.
-  constexpr std::size_t kShardBytes = 1000;
+  constexpr std::size_t kShardBytes = 750;
   if (!options_.tail.on_memory) return {};
   const std::size_t shards = std::max(shards_.size(), resolved_shards_);
   // Each read in flight has a copy of the query and of the names to count by.

@@ -80,6 +80,8 @@ class UserTail final : public Tail {
 
   // Call it once, and nothing else unless it succeeds.
   Result<void> open(net::ClientShell& shell, const std::string& user, TailOptions options) {
+    // The list from which the streams were chosen is not needed any more.
+    listing_.clear();
     options.on_memory = [charge = charge_](std::size_t bytes) { return charge->set(bytes); };
     filter_ = std::exchange(options.filter, nullptr);
     matches_records_ = filter_ || options.count;
