@@ -226,8 +226,8 @@ Result<void> App::Impl::open_groups() {
   background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
   idle_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .idle = true});
-  search_pool_ = std::make_unique<WorkPool>(
-      WorkPoolOptions{.threads = resources_->budgets().searches.options().units});
+  search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
+      .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
   // One core is left to the flush workers and the kernel.
   lanes_ = std::make_unique<net::Lanes>(
       net::LanesOptions{.count = options.lanes == 0 ? cores - 1 : options.lanes});

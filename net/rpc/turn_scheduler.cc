@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "net/wire/moment.h"
+#include "net/wire/session_account.h"
 
 namespace lignum::net {
 
@@ -23,6 +24,7 @@ TurnScheduler::Ledger& TurnScheduler::ledger_of(std::string_view account) {
 }
 
 void TurnScheduler::charge(std::string_view account, Moment duration) {
+  if (account == Identity::kInternalAccount) duration /= kInternalWeight;
   Ledger& ledger = ledger_of(account);
   ledger.used = std::min(ledger.used + duration, kDebtMax);
   if (ledger.used >= kQuantum || ledgers_.size() > kIdleAccountsMax) post_round();

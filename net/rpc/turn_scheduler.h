@@ -27,6 +27,9 @@ class TurnScheduler {
   // A longer turn was probably preempted by the system, which is not the account's fault.
   static constexpr Moment kDebtMax = 10 * kQuantum;
 
+  // Identity::kInternalAccount gets as much time as this many users.
+  static constexpr Moment kInternalWeight = 8;
+
   // `post` runs a task on the lane, after those that are ready now. It must not run one after the
   // scheduler was destroyed.
   explicit TurnScheduler(std::function<void(Task)> post) : post_(std::move(post)) {}

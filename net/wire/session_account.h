@@ -35,8 +35,12 @@ struct Identity {
   // See Account::name.
   std::string name{};
 
+  // The lane account of the nodes' own clients, which carry the requests of many users.
+  static constexpr std::string_view kInternalAccount = "(internal)";
+
   // For Session::account(). Clients that have not logged in share one.
   [[nodiscard]] std::string_view lane_account() const {
+    if (kind == Kind::kInternal) return kInternalAccount;
     return kind == Kind::kUnauthenticated ? "(unauthenticated)" : std::string_view(name);
   }
 

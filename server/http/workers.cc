@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "raft/base/mutex.h"
+#include "server/process/work_pool.h"
 
 namespace lignum::server::http {
 
@@ -20,6 +21,7 @@ bool Workers::submit(Task& task) {
     try {
       threads_.emplace_back([this] {
         ::pthread_setname_np(::pthread_self(), "http-worker");
+        lower_thread_priority(kRequestThreadNice);
         run();
       });
     } catch (const std::system_error&) {

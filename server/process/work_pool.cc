@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 #include <sched.h>
+#include <unistd.h>
 
 #include <cstddef>
 #include <memory>
@@ -12,11 +13,19 @@
 
 namespace lignum::server {
 
+void lower_thread_priority(int nice) {
+  // On Linux each thread has its own nice value.
+  [[maybe_unused]] const int ignored = ::nice(nice);
+}
+
 WorkPool::WorkPool(const WorkPoolOptions& options) : queue_max_(options.queue_max) {
   threads_.reserve(options.threads);
   try {
     for (std::size_t i = 0; i < options.threads; ++i) {
-      threads_.emplace_back([this] { run_thread(); });
+      threads_.emplace_back([this, nice = options.nice] {
+        if (nice != 0) lower_thread_priority(nice);
+        run_thread();
+      });
       const sched_param none{};
       // Where that is forbidden the work is done all the same.
       if (options.idle) ::pthread_setschedparam(threads_.back().native_handle(), SCHED_IDLE, &none);

@@ -18,7 +18,16 @@ struct WorkPoolOptions {
   std::size_t queue_max = 4096;
   // The threads get only the processor time that nobody else wants (SCHED_IDLE).
   bool idle = false;
+  // See lower_thread_priority().
+  int nice = 0;
 };
+
+// Adds `nice` to the nice value of the calling thread. Does nothing if the system forbids it.
+void lower_thread_priority(int nice);
+
+// The nice value of the threads that work for one request, of which callers can keep dozens busy.
+// The threads that all requests and Raft share then still get a whole core.
+inline constexpr int kRequestThreadNice = 5;
 
 // A pool of threads that run pieces of work in the order of submission.
 //

@@ -185,33 +185,48 @@ void list_sections(const net::StreamRoute& stream, std::uint32_t from,
   reply.set_more(next != groups.end());
 }
 
-// Fills in `status`, which names a shard and its group. Unless `whole`, it names one section.
-void describe_shard(const Router& router, const net::StreamRoute& stream, bool whole,
-                    const std::shared_ptr<Description>& description, wire::ShardStatus& status) {
-  const ShardKey key{.stream = stream.id, .shard = ShardNumber(status.shard())};
-  ShardKey stored = key;
+// A part of a description, and the section that it is read from.
+struct PendingStatus {
+  wire::ShardStatus* status = nullptr;
+  ShardKey stored;
   bool has_older = false;
-  if (whole) {
-    // A replica here may know of a move that the catalogue here does not.
-    const std::vector<net::Section> sections = router.sections(stream, key.shard);
-    stored = net::stored_key(key, sections.back().number);
-    has_older = sections.size() > 1;
-    status.set_group(sections.back().group.value());
-  }
-  const auto sent = router.on_group(GroupId(status.group()), [&router, description, &status, stored,
-                                                              has_older](DataGroup& group) {
-    const auto outcome = group.shard_status(stored);
-    if (!outcome) description->note_refusal(status.shard(), outcome.error());
-    encode_status(outcome, description->trouble_bytes_max, status);
-    if (!outcome || !has_older) return description->one_done();
-    add_older(router, net::shard_of(stored), description, status);
+};
+
+// Sets the group of `status`, which names a shard. Unless `whole`, it names one section.
+PendingStatus locate_shard(const Router& router, const net::StreamRoute& stream, bool whole,
+                           wire::ShardStatus& status) {
+  const ShardKey key{.stream = stream.id, .shard = ShardNumber(status.shard())};
+  if (!whole) return {.status = &status, .stored = key};
+  // A replica here may know of a move that the catalogue here does not.
+  const std::vector<net::Section> sections = router.sections(stream, key.shard);
+  status.set_group(sections.back().group.value());
+  return {.status = &status,
+          .stored = net::stored_key(key, sections.back().number),
+          .has_older = sections.size() > 1};
+}
+
+// Fills in the shards of one group. It takes one task, because tasks are charged to no account.
+void describe_shards(const Router& router, GroupId id, const std::vector<PendingStatus>& shards,
+                     const std::shared_ptr<Description>& description) {
+  const auto sent = router.on_group(id, [&router, description, shards](DataGroup& group) {
+    for (const auto& [status, stored, has_older] : shards) {
+      const auto outcome = group.shard_status(stored);
+      if (!outcome) description->note_refusal(status->shard(), outcome.error());
+      encode_status(outcome, description->trouble_bytes_max, *status);
+      if (outcome && has_older) {
+        add_older(router, net::shard_of(stored), description, *status);
+      } else {
+        description->one_done();
+      }
+    }
   });
-  if (!sent) {
-    description->note_refusal(status.shard(), sent.error());
+  if (sent) return;
+  for (const PendingStatus& shard : shards) {
+    description->note_refusal(shard.status->shard(), sent.error());
     if (sent.error().leader) {
-      status.set_elsewhere(true);
+      shard.status->set_elsewhere(true);
     } else {
-      encode_unavailable(sent.error(), description->trouble_bytes_max, status);
+      encode_unavailable(sent.error(), description->trouble_bytes_max, *shard.status);
     }
     description->one_done();
   }
@@ -247,9 +262,12 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
     status.set_shard(placement.shard());
     status.set_group(placement.group());
   }
+  std::map<GroupId, std::vector<PendingStatus>> by_group;
   for (wire::ShardStatus& status : *reply.mutable_shards()) {
-    describe_shard(router, *stream, whole, description, status);
+    const PendingStatus pending = locate_shard(router, *stream, whole, status);
+    by_group[GroupId(status.group())].push_back(pending);
   }
+  for (const auto& [group, shards] : by_group) describe_shards(router, group, shards, description);
   description->one_done();
 }
 
@@ -262,7 +280,7 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
   }
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(request.name())) {
-    // The reply, and a task for each shard. The grant of any request covers a few of them.
+    // The reply, and the work for each shard. The grant of any request covers a few of them.
     constexpr std::size_t kShardBytes = 512;
     constexpr std::size_t kPrepaidShards = 16;
     if (call.memory && stream->shards.size() > kPrepaidShards) {

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "net/wire/moment.h"
+#include "net/wire/session_account.h"
 
 namespace lignum::net {
 namespace {
@@ -45,6 +46,15 @@ TEST_F(TurnSchedulerTest, ManyExpensiveConnectionsGetNoMoreTimeThanOneCheapOne) 
   EXPECT_EQ(std::ranges::count(turns, 'b'), 100);
   EXPECT_FALSE(scheduler.may_run("a"));
   EXPECT_TRUE(scheduler.may_run("c"));
+}
+
+TEST_F(TurnSchedulerTest, InternalClientsGetTheTimeOfEightUsers) {
+  const Identity internal{.kind = Identity::Kind::kInternal, .name = "node"};
+  add_busy(std::string(internal.lane_account()), 8 * TurnScheduler::kQuantum);
+  add_busy("b", 8 * TurnScheduler::kQuantum);
+  run_rounds(80);
+  EXPECT_EQ(std::ranges::count(turns, '('), 80);
+  EXPECT_EQ(std::ranges::count(turns, 'b'), 10);
 }
 
 TEST_F(TurnSchedulerTest, AnAccountWaitsOnlyAfterAWholeQuantum) {
