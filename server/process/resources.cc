@@ -282,7 +282,9 @@ Resources::Resources(const Options& options, Logging& logging)
 }
 
 void Resources::give_back_memory(std::uint64_t traffic) {
-  if (traffic - std::exchange(traffic_, traffic) < memory_.kept) trim_malloc(memory_);
+  const bool idle = traffic - std::exchange(traffic_, traffic) < memory_.kept;
+  // Each arena keeps what its largest request has freed, and together they can exceed the limit.
+  if (idle || resident_bytes() > memory_.total / 3 * 2) trim_malloc(memory_);
 }
 
 }  // namespace lignum::server
