@@ -83,13 +83,15 @@ class Quotas(HttpCase):
             while (code := self.commit(greedy, next(names), partitions, size)) == 0:
                 stored += partitions * size
             self.assertEqual(code, OFFSETS_FULL)
-        self.assertAlmostEqual(stored / 2**20, 8, delta=0.5)
+        # Half of a shard, which has 1/128 of limits.memory.
+        self.assertAlmostEqual(stored / 2**20, 2, delta=0.2)
+        self.assertIn("(consumer groups)", self.logctl("stat").stdout)
         self.assertEqual(self.commit(other, next(names), 64, 4096), 0)
 
     def test_members_of_one_user_leave_room_for_another(self):
         greedy, other = self.consumers("crowd", "single")
         names = iter(same_shard("m"))
-        size = 2**21 - 4096
+        size = 2**19 - 4096
         codes = [self.join(greedy, next(names), size) for _ in range(10)]
         self.assertEqual(codes, [0] * 8 + [GROUP_FULL] * 2)
         self.assertEqual(self.join(other, next(names), size), 0)
