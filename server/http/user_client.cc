@@ -15,7 +15,6 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/asking_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
 #include "net/client/client_shell.h"
