@@ -337,6 +337,16 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
   set(CURLOPT_HTTPHEADER, headers.get());
   S3Reply reply;
   set(CURLOPT_WRITEDATA, &reply.body);
+  // libcurl 7.88 reports success, with an empty body, if the connection closes inside the header.
+  bool header_complete = false;
+  set(CURLOPT_HEADERDATA, &header_complete);
+  set(
+      CURLOPT_HEADERFUNCTION, +[](char* data, std::size_t, std::size_t size, void* complete) {
+        const std::string_view line(data, size);
+        if (line.starts_with("HTTP/")) *static_cast<bool*>(complete) = false;
+        if (line == "\r\n" || line == "\n") *static_cast<bool*>(complete) = true;
+        return size;
+      });
   std::array<char, CURL_ERROR_SIZE> details{};
   set(CURLOPT_ERRORBUFFER, details.data());
   const CURLcode ended = curl_easy_perform(curl_.get());
@@ -344,6 +354,9 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
   if (ended == CURLE_OK) {
     reached_ = true;
     CHECK(curl_easy_getinfo(curl_.get(), CURLINFO_RESPONSE_CODE, &reply.status) == CURLE_OK);
+    if (!header_complete || reply.status < 200) {
+      return fail(Errc::kUnavailable, bucket_url() + " closed the connection during its response");
+    }
     if (reply.status / 100 == 2) return reply;
     const Xml error = parse_xml(reply.body);
     reply.code = error.get("Error.Code", "");

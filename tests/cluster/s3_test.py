@@ -24,7 +24,10 @@ from s3_policies import Policies
 
 ROOT = pathlib.Path(__file__).parents[2]
 KEY, SECRET, READER = "lignum", "s3cret/with+signs", "reader"
+EMPTY_LISTING = (b"HTTP/1.1 200 OK\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nConnection: close\r\n"
+                 b"Content-Length: 19\r\n\r\n<ListBucketResult/>")
 findings = []
+truncated = set()
 
 
 def free_ports(count):
@@ -114,6 +117,9 @@ class Stranger(http.server.BaseHTTPRequestHandler):
             body = "<ListBucketResult></ListBucketResult>"
             if "/eu-north-1/" not in self.headers["Authorization"]:
                 status, headers = 301, {"x-amz-bucket-region": "eu-north-1"}
+        elif self.path.startswith("/truncated"):
+            self.send_truncated()
+            return
         elif self.path.startswith("/endless"):
             body = "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"
         self.send_response_only(status)
@@ -122,6 +128,12 @@ class Stranger(http.server.BaseHTTPRequestHandler):
             self.send_header(name, value)
         self.end_headers()
         self.wfile.write(body.encode())
+
+    def send_truncated(self):
+        """Sends N bytes of the first response for the bucket "truncatedN", and all of the later ones."""
+        length = int(self.path.split("/")[1].removeprefix("truncated"))
+        self.wfile.write(EMPTY_LISTING if length in truncated else EMPTY_LISTING[:length])
+        truncated.add(length)
 
 
 def expect(command, environment, code, *texts):
@@ -149,6 +161,8 @@ def check_messages(programs, folder, good):
     ls("s3://abroad", 3, "there is no backup", AWS_ENDPOINT_URL=there)
     ls("s3://website", 1, "does not reply like S3", AWS_ENDPOINT_URL=there)
     ls("s3://endless", 1, "does not reply like S3", AWS_ENDPOINT_URL=there)
+    for length in range(len(EMPTY_LISTING)):
+        ls(f"s3://truncated{length}", 3, "there is no backup", AWS_ENDPOINT_URL=there)
     keys = folder / "backup.env"
     keys.write_text(f"# ours\nAWS_ACCESS_KEY_ID={KEY}\nexport AWS_SECRET_ACCESS_KEY='{SECRET}'\n")
     for mode, code, text in ((0o644, 4, "chmod 600"), (0o600, 3, "there is no backup")):
