@@ -17,7 +17,7 @@ inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   constexpr std::size_t kContinuationsMax = 3;
   const std::size_t lowest = bytes_max - std::min(bytes_max, kContinuationsMax);
   // A byte 10xxxxxx continues a character.
-  for (std::size_t at = bytes_max; at > lowest; --at) {
+  for (std::size_t at = bytes_max; at >= std::max<std::size_t>(lowest, 1); --at) {
     if ((static_cast<unsigned char>(text[at]) & 0xC0U) != 0x80U) return at;
   }
   return bytes_max;

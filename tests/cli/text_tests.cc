@@ -250,5 +250,11 @@ TEST(ExitCode, IsStable) {
   EXPECT_EQ(exit_code(Errc::kCancelled), ExitCode::kInterrupted);
 }
 
+TEST(Utf8Boundary, DoesNotSplitAFourByteCharacter) {
+  for (const unsigned bytes_max : {1U, 2U, 3U, 4U}) {
+    EXPECT_EQ(utf8_boundary("a\xF0\x9F\x98\x80z", bytes_max), 1U);
+  }
+}
+
 }  // namespace
 }  // namespace lignum::cli
