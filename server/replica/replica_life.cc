@@ -464,10 +464,13 @@ void Replica::advance_stop() {
   if (sound && writer_.write_marker()) return;
   waiters_.fail_all();
   reads_.fail_all(refusal());
+  // The owner may now close, repair or delete the files, so no further checkpoint may start.
+  upkeep_.halt();
   ports_.post(std::exchange(stopped_, nullptr));
 }
 
 void Replica::retire() {
+  CHECK(!upkeep_.busy());
   log_.reset();
   machine_.reset();
 }
