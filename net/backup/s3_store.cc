@@ -204,6 +204,16 @@ constexpr S3Listing kAllVersions{
                          marker_of(previous, "NextVersionIdMarker", "version-id-marker"));
     }};
 
+// A header callback that sets `*complete` at the end of the header. libcurl 7.88 reports success,
+// with an empty body, if the connection closes before that.
+std::size_t track_header_end(const char* data, std::size_t /*unit*/, std::size_t size,
+                             void* complete) {
+  const std::string_view line(data, size);
+  if (line.starts_with("HTTP/")) *static_cast<bool*>(complete) = false;
+  if (line == "\r\n" || line == "\n") *static_cast<bool*>(complete) = true;
+  return size;
+}
+
 class S3Store final : public BackupStore {
  public:
   S3Store(S3Options options, const std::atomic<bool>& stop)
@@ -337,16 +347,9 @@ Result<S3Reply> S3Store::exchange(const S3Request& request) {
   set(CURLOPT_HTTPHEADER, headers.get());
   S3Reply reply;
   set(CURLOPT_WRITEDATA, &reply.body);
-  // libcurl 7.88 reports success, with an empty body, if the connection closes inside the header.
   bool header_complete = false;
   set(CURLOPT_HEADERDATA, &header_complete);
-  set(
-      CURLOPT_HEADERFUNCTION, +[](char* data, std::size_t, std::size_t size, void* complete) {
-        const std::string_view line(data, size);
-        if (line.starts_with("HTTP/")) *static_cast<bool*>(complete) = false;
-        if (line == "\r\n" || line == "\n") *static_cast<bool*>(complete) = true;
-        return size;
-      });
+  set(CURLOPT_HEADERFUNCTION, &track_header_end);
   std::array<char, CURL_ERROR_SIZE> details{};
   set(CURLOPT_ERRORBUFFER, details.data());
   const CURLcode ended = curl_easy_perform(curl_.get());

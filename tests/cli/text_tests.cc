@@ -128,7 +128,7 @@ TEST(TimeText, TakesTheWordsOfPeople) {
        {"1h", "-1h", "1 hour ago", "1h ago", "60min", "60 minutes ago", "30 min 30 min ago"}) {
     EXPECT_EQ(parse_time(text, kNow), kNow - 3600 * kSecond) << text;
   }
-  EXPECT_EQ(parse_time("2 days ago", kNow), kNow - 48 * 3600 * kSecond);
+  EXPECT_EQ(parse_time("2 days ago", kNow), kNow - kSecond * 48 * 3600);
   EXPECT_EQ(parse_time("1700000000", kNow), kNow);
   EXPECT_EQ(parse_time("1700000000000", kNow), kNow);
   EXPECT_EQ(parse_time("2023-11-14T22:13:20+0000", kNow), kNow);
