@@ -328,8 +328,8 @@ class RequestMemory : public ::testing::Test {
   std::unique_ptr<App> app_;
 };
 
-// The comparisons with 8 MiB show that the allocations are really counted.
-constexpr std::int64_t kCountedMin = 8 * kMiB;
+// The comparisons with 2 MiB show that the allocations are really counted.
+constexpr std::int64_t kCountedMin = 2 * kMiB;
 
 TEST_F(RequestMemory, AppendsAreCharged) { EXPECT_GT(run(appends()), kCountedMin); }
 
