@@ -3,7 +3,7 @@ add_subdirectory(bench)
 # What was meant by a wrong word; jepsen asks it too.
 lignum_library(lignum_words
   SOURCES word_hints.cc
-  PUBLIC lignum_vocabulary PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
+  PUBLIC lignum_base PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
 
 # logctl: everything but main is a library, so that tests link it.
 lignum_library(lignum_cli
@@ -53,9 +53,9 @@ lignum_library(lignum_cli
     append_stream.cc
     consumers.cc
     shards.cc
-  PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_intake lignum_query lignum_reading
+  PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
-  PRIVATE lignum_backup_edges lignum_bench lignum_scrub lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
+  PRIVATE lignum_backup_runner lignum_bench lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
     tomlplusplus::tomlplusplus)
 target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${PROJECT_VERSION}")
 

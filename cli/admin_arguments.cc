@@ -23,11 +23,11 @@
 #include "cli/read_arguments.h"
 #include "cli/terminal.h"
 #include "net/client/client.h"
-#include "net/reading/stream_choice.h"
-#include "net/text/nearest_word.h"
-#include "net/text/quantity_text.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/spelling.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

@@ -27,16 +27,16 @@
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/producer_batch.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/intake/record_intake.h"
-#include "net/reading/stream_choice.h"
-#include "net/text/quantity_text.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
+#include "net/client/producer/producer_batch.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -62,10 +62,10 @@ class BatchInput {
     const auto opened = input.open();
     if (interrupted_.load()) return {};
     if (!opened) return located({.file = file}, opened.error());
-    intake::ItemReader items(
+    ingest::ItemReader items(
         [&](char* buffer, std::size_t bytes) { return input.read(buffer, bytes); },
         {.format = options_.input.format,
-         .strict = intake::is_strict(options_.input),
+         .strict = ingest::is_strict(options_.input),
          .raw = options_.input.raw});
     JoinedItems joined(items, options_.rule);
     const auto place = [&](std::size_t item) {
@@ -116,7 +116,7 @@ class BatchInput {
 
   const AppendOptions& options_;
   const std::atomic<bool>& interrupted_;
-  intake::RecordIntake intake_;
+  ingest::RecordIntake intake_;
   InputNotes notes_;
   std::vector<Record> records_;
   // Without the overhead of the batch.
@@ -230,10 +230,10 @@ class Appender final : AppendListener {
   // `input` is open, and a part of it may have been read ahead.
   std::optional<InputTrouble> append_input(std::size_t file, InputFile& input, ReadAhead& ahead) {
     if (!options_.from_pipe) input.stop_at(&failure_);
-    intake::ItemReader items(
+    ingest::ItemReader items(
         [&ahead](char* buffer, std::size_t bytes) { return ahead.read(buffer, bytes); },
         {.format = options_.input.format,
-         .strict = intake::is_strict(options_.input),
+         .strict = ingest::is_strict(options_.input),
          .raw = options_.input.raw});
     intake_.next_file();
     JoinedItems joined(items, options_.rule);
@@ -306,7 +306,7 @@ class Appender final : AppendListener {
       if (!next && next.error().code() == Errc::kCancelled) break;
       if (!next)
         return InputTrouble{.place = place(file, items.next_number()), .error = next.error()};
-      const std::optional<intake::Item>& item = *next;
+      const std::optional<ingest::Item>& item = *next;
       if (!item) return std::nullopt;
       const auto sent = append_item(*item, file, items);
       if (!sent && sent.error().code() == Errc::kCancelled) return std::nullopt;
@@ -317,7 +317,7 @@ class Appender final : AppendListener {
   }
 
   // kCancelled after an interruption.
-  Result<void> append_item(const intake::Item& item, std::size_t file, const JoinedItems& items) {
+  Result<void> append_item(const ingest::Item& item, std::size_t file, const JoinedItems& items) {
     TRY_ASSIGN(taken, intake_.take(item));
     notes_.note(taken, place(file, items.number()));
     tell_progress();
@@ -348,10 +348,10 @@ class Appender final : AppendListener {
   }
 
   // To standard output, at once where nothing follows yet.
-  void copy(const intake::Item& item, const JoinedItems& items) {
+  void copy(const ingest::Item& item, const JoinedItems& items) {
     output_.data(item.text);
     if (!item.continues)
-      output_.data(options_.input.format == intake::InputFormat::kNull ? std::string_view("\0", 1)
+      output_.data(options_.input.format == ingest::InputFormat::kNull ? std::string_view("\0", 1)
                                                                        : std::string_view("\n"));
     if (!items.buffered()) output_.flush();
   }
@@ -427,7 +427,7 @@ class Appender final : AppendListener {
   const AppendOptions& options_;
   AppendReport report_;
   Output output_;
-  intake::RecordIntake intake_;
+  ingest::RecordIntake intake_;
   InputNotes notes_;
   std::chrono::steady_clock::time_point told_;
   // The input is a terminal.

@@ -20,15 +20,15 @@
 #include "cli/line_joiner.h"
 #include "cli/options.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/reading/stream_choice.h"
-#include "net/records/level_words.h"
-#include "net/text/quantity_text.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_parser.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
+#include "storage/parse/level_parser.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -42,7 +42,7 @@ void JoinArguments::declare(CLI::App& verb, const std::string& usual) {
 }
 
 Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
-                         intake::InputFormat format) {
+                         ingest::InputFormat format) {
   const std::string& multiline = arguments.multiline;
   if (!multiline.empty() && multiline != "auto" && multiline != "off") {
     return fail(Errc::kInvalidArgument,
@@ -53,7 +53,7 @@ Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
   if (arguments.record_starts && !multiline.empty()) {
     return fail(Errc::kInvalidArgument, "--multiline and --record-starts cannot be used together");
   }
-  JoinRule rule{.kind = usual, .objects = format == intake::InputFormat::kJson};
+  JoinRule rule{.kind = usual, .objects = format == ingest::InputFormat::kJson};
   if (!multiline.empty()) {
     rule.kind = multiline == "auto" ? JoinRule::Kind::kAuto : JoinRule::Kind::kOff;
   }
@@ -64,7 +64,7 @@ Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
     rule.record_starts = std::move(pattern);
   }
   const bool has_lines =
-      format == intake::InputFormat::kLines || format == intake::InputFormat::kJson;
+      format == ingest::InputFormat::kLines || format == ingest::InputFormat::kJson;
   if (rule.kind != JoinRule::Kind::kOff && !has_lines) {
     return fail(Errc::kInvalidArgument,
                 "--multiline and --record-starts cannot be used with --null or --records");
@@ -104,7 +104,7 @@ Result<void> append_tuning(const AppendArguments& arguments, AppendOptions& opti
   return {};
 }
 
-Result<intake::InputFormat> input_format(const AppendArguments& arguments) {
+Result<ingest::InputFormat> input_format(const AppendArguments& arguments) {
   const bool objects = arguments.json || arguments.records;
   if ((arguments.null && objects) || (arguments.json && arguments.records)) {
     return fail(Errc::kInvalidArgument, "--null, --json and --records cannot be used together");
@@ -112,9 +112,9 @@ Result<intake::InputFormat> input_format(const AppendArguments& arguments) {
   if (arguments.options.input.syslog && objects) {
     return fail(Errc::kInvalidArgument, "--syslog cannot be used together with JSON");
   }
-  if (arguments.records) return intake::InputFormat::kRecords;
-  if (arguments.json) return intake::InputFormat::kJson;
-  return arguments.null ? intake::InputFormat::kNull : intake::InputFormat::kLines;
+  if (arguments.records) return ingest::InputFormat::kRecords;
+  if (arguments.json) return ingest::InputFormat::kJson;
+  return arguments.null ? ingest::InputFormat::kNull : ingest::InputFormat::kLines;
 }
 
 // A name, or a syslog number as -p takes it.
@@ -130,7 +130,7 @@ Result<Level> parse_level(const std::string& text) {
 }
 
 // The members of JSON objects that are no fields; nothing else has members.
-Result<void> name_members(const AppendArguments& arguments, intake::InputOptions& input) {
+Result<void> name_members(const AppendArguments& arguments, ingest::InputOptions& input) {
   const std::array<std::pair<std::string_view, const std::optional<std::string>*>, 4> flags = {
       {{"--key-field", &arguments.key_field},
        {"--level-field", &arguments.level_field},
@@ -149,7 +149,7 @@ Result<void> name_members(const AppendArguments& arguments, intake::InputOptions
 }
 
 // How levels are recognised.
-Result<void> name_levels(const AppendArguments& arguments, intake::InputOptions& input) {
+Result<void> name_levels(const AppendArguments& arguments, ingest::InputOptions& input) {
   if (input.raw && (arguments.json || arguments.records || input.syslog || arguments.levels)) {
     return fail(Errc::kInvalidArgument,
                 "--raw cannot be used together with --json, --records, --syslog or --levels");
@@ -158,10 +158,10 @@ Result<void> name_levels(const AppendArguments& arguments, intake::InputOptions&
   if (arguments.records) {
     return fail(Errc::kInvalidArgument, "--levels and --records cannot be used together");
   }
-  input.scale = records::scale_from_name(*arguments.levels);
+  input.scale = storage::scale_from_name(*arguments.levels);
   if (input.scale) return {};
   return fail(Errc::kInvalidArgument, fmt::format("--levels: '{}' is unknown; use {}",
-                                                  *arguments.levels, records::kScaleNames));
+                                                  *arguments.levels, storage::kScaleNames));
 }
 
 Result<void> check_keep_shards(const AppendArguments& arguments) {
@@ -178,7 +178,7 @@ Result<void> check_keep_shards(const AppendArguments& arguments) {
 }
 
 // The fields and the key of every record must leave room for its value.
-Result<void> check_common_parts(const intake::InputOptions& input) {
+Result<void> check_common_parts(const ingest::InputOptions& input) {
   constexpr std::size_t kBytesMax = kRecordBytesMax / 4;
   constexpr std::size_t kFieldsMax = kRecordHeadersMax / 2;
   std::size_t bytes = input.key ? input.key->size() : 0;
@@ -250,7 +250,7 @@ Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind u
   TRY_ASSIGN(rule, resolve(arguments.join, usual, format));
   options.rule = std::move(rule);
   const bool has_lines =
-      format == intake::InputFormat::kLines || format == intake::InputFormat::kJson;
+      format == ingest::InputFormat::kLines || format == ingest::InputFormat::kJson;
   options.rule.containers = has_lines && !options.input.raw;
   if (arguments.expect_offset && options.tee) {
     return fail(Errc::kInvalidArgument, "--expect-offset and --tee cannot be used together");
@@ -297,7 +297,7 @@ constexpr std::array<const char*, 11> kOnlyForAppend = {
     "--batch", "--linger",  "--deadline",    "--tee",    "--output"};
 
 // So that one can tell the machines apart that append to a stream.
-void add_host(intake::InputOptions& input) {
+void add_host(ingest::InputOptions& input) {
   if (std::ranges::find(input.fields, "host", &Field::name) != input.fields.end()) return;
   std::array<char, 256> name{};
   if (::gethostname(name.data(), name.size() - 1) != 0) return;

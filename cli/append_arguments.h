@@ -8,7 +8,7 @@
 
 #include "cli/line_joiner.h"
 #include "cli/options.h"
-#include "net/intake/item_reader.h"
+#include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
@@ -30,7 +30,7 @@ struct JoinArguments {
 
 // kInvalidArgument names the wrong argument.
 [[nodiscard]] Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
-                                       intake::InputFormat format);
+                                       ingest::InputFormat format);
 
 // The arguments of `append` as text, and their conversion to options.
 

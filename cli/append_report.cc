@@ -19,13 +19,13 @@
 #include "cli/input_file.h"
 #include "cli/options.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/intake/record_intake.h"
-#include "net/text/quantity_text.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -113,7 +113,7 @@ bool AppendTally::broken() {
 }
 
 ItemList describe_items(const std::vector<SentItem>& items, const std::vector<std::string>& files,
-                        intake::InputFormat format) {
+                        ingest::InputFormat format) {
   constexpr std::size_t kRangesMax = 5;
   std::vector<std::string> ranges;
   std::size_t named = 0;
@@ -178,7 +178,7 @@ std::string AppendReport::explain(const InputTrouble& trouble, std::uint64_t app
 std::string AppendReport::explain_missing(const AppendTally::Counts& counts) const {
   CHECK(counts.first_error.has_value());
   const Error& why = *counts.first_error;
-  const intake::InputFormat format = options.input.format;
+  const ingest::InputFormat format = options.input.format;
   const ItemList unknown = describe_items(counts.unknown, options.files, format);
   const ItemList failed = describe_items(counts.failed, options.files, format);
   std::vector<std::string> parts;
@@ -323,13 +323,13 @@ void InputNotes::Kind::add(const InputPlace& place, std::string_view reason) {
 }
 
 std::string InputNotes::Kind::text(std::string_view what) const {
-  const std::string_view noun = first.format == intake::InputFormat::kNull ? "item" : "line";
+  const std::string_view noun = first.format == ingest::InputFormat::kNull ? "item" : "line";
   return fmt::format("{} {}{} {}; first: {}{}{}", count, noun, count == 1 ? "" : "s", what,
                      describe_range(first.file, first.format, first.item, first.item),
                      why.empty() ? "" : ": ", why);
 }
 
-void InputNotes::note(const intake::RecordIntake::Taken& taken, const InputPlace& place) {
+void InputNotes::note(const ingest::RecordIntake::Taken& taken, const InputPlace& place) {
   if (taken.unparsed) unparsed_.add(place, taken.unparsed->message());
   if (taken.oddity) odd_.add(place, taken.oddity->message());
   if (taken.unscaled) unscaled_.add(place, taken.unscaled->message());
@@ -342,7 +342,7 @@ void InputNotes::note(const intake::RecordIntake::Taken& taken, const InputPlace
   }
 }
 
-void InputNotes::note(const intake::ItemReader::LeftOut& left_out, const InputPlace& file) {
+void InputNotes::note(const ingest::ItemReader::LeftOut& left_out, const InputPlace& file) {
   if (left_out.nul_bytes == 0) return;
   left_out_.add({.file = file.file, .item = left_out.first_item, .format = file.format}, "");
   nul_bytes_ += left_out.nul_bytes;
@@ -352,7 +352,7 @@ std::vector<std::string> InputNotes::lines() const {
   std::vector<std::string> lines;
   if (unparsed_.count > 0) {
     lines.push_back(unparsed_.text(
-        fmt::format("stored as text, with the reason in {}", intake::kParseErrorField)));
+        fmt::format("stored as text, with the reason in {}", ingest::kParseErrorField)));
   }
   if (odd_.count > 0)
     lines.push_back(odd_.text("with an unknown level or time, stored as a field"));

@@ -17,8 +17,8 @@
 #include "cli/input_file.h"
 #include "cli/options.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_intake.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 
@@ -103,7 +103,7 @@ struct ItemList {
 // ordered by number.
 [[nodiscard]] ItemList describe_items(const std::vector<SentItem>& items,
                                       const std::vector<std::string>& files,
-                                      intake::InputFormat format);
+                                      ingest::InputFormat format);
 
 // "1 record", "7 records".
 [[nodiscard]] std::string counted_records(std::uint64_t count);
@@ -180,8 +180,8 @@ class OutageWatch {
 // Counts odd input that append stored, and remembers the first item of each kind.
 class InputNotes {
  public:
-  void note(const intake::RecordIntake::Taken& taken, const InputPlace& place);
-  void note(const intake::ItemReader::LeftOut& left_out, const InputPlace& file);
+  void note(const ingest::RecordIntake::Taken& taken, const InputPlace& place);
+  void note(const ingest::ItemReader::LeftOut& left_out, const InputPlace& file);
 
   // One line for each kind that occurred.
   [[nodiscard]] std::vector<std::string> lines() const;

@@ -17,7 +17,7 @@
 #include "cli/options.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/reading/stream_choice.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 

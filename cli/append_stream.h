@@ -8,7 +8,7 @@
 #include "cli/input_file.h"
 #include "cli/options.h"
 #include "cli/verbs.h"
-#include "net/reading/stream_choice.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

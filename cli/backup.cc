@@ -24,22 +24,22 @@
 #include "cli/exit_code.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
-#include "net/backup/backup_check.h"
-#include "net/backup/backup_expiry.h"
-#include "net/backup/backup_folder.h"
-#include "net/backup/backup_keys.h"
-#include "net/backup/backup_run.h"
-#include "net/backup/backup_store.h"
-#include "net/backup/key_file.h"
-#include "net/backup/live_backup.h"
-#include "net/backup/store_url.h"
+#include "net/client/backup/backup_job.h"
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/expiry.h"
+#include "net/client/backup/key_file.h"
+#include "net/client/backup/repository.h"
+#include "net/client/backup/runner.h"
+#include "net/client/backup/verify.h"
 #include "net/client/client.h"
 #include "net/proto/backup.pb.h"
-#include "net/text/quantity_text.h"
 #include "net/tls/cluster_keys.h"
-#include "net/wire/succession.h"
+#include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/object/object_store.h"
+#include "storage/object/store_url.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -67,10 +67,9 @@ std::unexpected<Error> no_backup(const std::string& url) {
 }
 
 // Opens a store to read the backups in it, also those that were deleted or overwritten.
-Result<std::unique_ptr<net::BackupStore>> open_for_reading(Terminal& terminal,
-                                                           const std::string& url,
-                                                           const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, net::open_store(url, interrupted));
+Result<std::unique_ptr<storage::BackupStore>> open_for_reading(
+    Terminal& terminal, const std::string& url, const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, storage::open_store(url, interrupted));
   const auto included = store->include_old_versions();
   if (!included) terminal.status("warning: " + included.error().message());
   return store;
@@ -183,7 +182,7 @@ struct Listing {
   bool damaged = false;
 };
 
-std::string backup_state(const net::StoredObject& file, const schema::BackupRecord& backup) {
+std::string backup_state(const storage::StoredObject& file, const schema::BackupRecord& backup) {
   const std::string missing = net::missing_in(backup);
   return (file.deleted ? "deleted, but its versions are " : "") +
          (missing.empty() ? "complete" : "INCOMPLETE: " + missing) +
@@ -204,7 +203,8 @@ void list_unverified(const net::BackupFolder& folder, const std::string& name,
 }
 
 Result<void> list_damaged(net::BackupFolder& folder, const std::string& name,
-                          const net::StoredObject& file, const std::string& why, Listing& listing) {
+                          const storage::StoredObject& file, const std::string& why,
+                          Listing& listing) {
   if (!file.deleted) {
     // A backup that has expired since the listing began is not damaged.
     TRY_ASSIGN(remaining, folder.objects(net::BackupFolder::Part::kBackups));
@@ -285,7 +285,7 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupCheck& 
 Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& global,
                                    const BackupCreateOptions& options,
                                    const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, net::open_store(options.url, interrupted));
+  TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
   TRY_ASSIGN(keys, net::read_backup_keys(options.key_file));
   ClientOptions access = global.access.client();
   access.name = "logctl backup";
@@ -384,7 +384,7 @@ ExitCode run_backup_key(Terminal& terminal) {
 
 Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions& options,
                                    const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, net::open_store(options.url, interrupted));
+  TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
   TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
   if (std::ranges::find(clusters, options.cluster) == clusters.end()) {
     return fail(Errc::kNotFound,

@@ -30,9 +30,9 @@
 #include "cli/exit_code.h"
 #include "cli/terminal.h"
 #include "net/client/client.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "storage/format/compression.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

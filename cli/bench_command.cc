@@ -22,9 +22,9 @@
 #include "cli/flag_value.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "storage/format/compression.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

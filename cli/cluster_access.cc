@@ -12,7 +12,7 @@
 #include "cli/flag_value.h"
 #include "cli/text_file.h"
 #include "net/client/client.h"
-#include "net/client/client_access.h"
+#include "net/client/connection_string.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

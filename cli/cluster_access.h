@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/client_access.h"
+#include "net/client/connection_string.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

@@ -20,12 +20,12 @@
 #include "cli/options.h"
 #include "cli/terminal.h"
 #include "cli/verbs.h"
+#include "net/client/admin/cluster_view.h"
 #include "net/client/client.h"
-#include "net/cluster/cluster_view.h"
-#include "net/reading/pause.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -37,7 +37,7 @@ namespace {
 // that is down reports nothing, so the caller must look at all nodes once a second, too.
 class ChangeWait {
  public:
-  // `access` as in net/cluster/cluster_view.h.
+  // `access` as in net/client/admin/cluster_view.h.
   explicit ChangeWait(ClientOptions access) : access_(std::move(access)) {}
 
   // Blocks until nodes or streams have changed since the last call, and for at most a second.

@@ -32,9 +32,9 @@
 #include "cli/verify.h"
 #include "cli/word_hints.h"
 #include "net/client/client.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

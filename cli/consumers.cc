@@ -27,10 +27,10 @@
 #include "cli/text_file.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/format/utf8.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::cli {
 

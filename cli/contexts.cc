@@ -23,7 +23,7 @@
 #include "cli/options.h"
 #include "cli/terminal.h"
 #include "cli/text_file.h"
-#include "net/client/client_access.h"
+#include "net/client/connection_string.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

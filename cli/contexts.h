@@ -11,7 +11,7 @@
 #include "cli/exit_code.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
-#include "net/client/client_access.h"
+#include "net/client/connection_string.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

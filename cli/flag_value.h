@@ -9,8 +9,8 @@
 #include <string_view>
 #include <utility>
 
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

@@ -12,9 +12,9 @@
 #include "cli/flag_value.h"
 #include "cli/options.h"
 #include "cli/terminal.h"
-#include "net/client/client_access.h"
-#include "net/text/quantity_text.h"
+#include "net/client/connection_string.h"
 #include "raft/base/error.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

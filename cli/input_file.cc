@@ -17,15 +17,15 @@
 #include <string_view>
 #include <system_error>
 
-#include "net/intake/item_reader.h"
+#include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {
 
 namespace {
 
-std::string_view item_name(intake::InputFormat format) {
-  return format == intake::InputFormat::kNull ? "item" : "line";
+std::string_view item_name(ingest::InputFormat format) {
+  return format == ingest::InputFormat::kNull ? "item" : "line";
 }
 
 // A signal ends no wait that begins right after it, nor one of another thread than it came to.
@@ -93,7 +93,7 @@ bool is_pipe(const std::string& file) {
 
 bool is_regular_file(const std::string& file) { return S_ISREG(mode_of(file)); }
 
-std::string describe_range(std::string_view file, intake::InputFormat format, std::size_t first,
+std::string describe_range(std::string_view file, ingest::InputFormat format, std::size_t first,
                            std::size_t last) {
   if (first == last) return fmt::format("{} {} of {}", item_name(format), first, input_name(file));
   return fmt::format("{}s {} to {} of {}", item_name(format), first, last, input_name(file));
@@ -121,7 +121,7 @@ std::string InputPlace::how_to_go_on(std::string_view stream) const {
     return fmt::format("append your input again from {} {} on", item_name(format), item);
   }
   return fmt::format("append the rest: {} -n +{} {} | logctl append {}",
-                     format == intake::InputFormat::kNull ? "tail -z" : "tail", item,
+                     format == ingest::InputFormat::kNull ? "tail -z" : "tail", item,
                      shell_word(file), stream);
 }
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "net/intake/item_reader.h"
+#include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {
@@ -62,7 +62,7 @@ class InputFile {
 [[nodiscard]] bool is_regular_file(const std::string& file);
 
 // "lines 3 to 5 of standard input", "item 7 of events".
-[[nodiscard]] std::string describe_range(std::string_view file, intake::InputFormat format,
+[[nodiscard]] std::string describe_range(std::string_view file, ingest::InputFormat format,
                                          std::size_t first, std::size_t last);
 
 // Quotes `text` for a shell if necessary: 'it'\''s'.
@@ -72,7 +72,7 @@ class InputFile {
 struct InputPlace {
   std::string file;
   std::size_t item = 0;
-  intake::InputFormat format = intake::InputFormat::kLines;
+  ingest::InputFormat format = ingest::InputFormat::kLines;
 
   // "events.ndjson: line 3", "standard input: item 7", "events.ndjson".
   [[nodiscard]] std::string describe() const;

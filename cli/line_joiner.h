@@ -10,9 +10,9 @@
 #include <string>
 #include <string_view>
 
-#include "net/intake/item_reader.h"
-#include "net/records/container_line.h"
+#include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
+#include "storage/parse/container_line.h"
 
 namespace re2 {  // NOLINT(readability-identifier-naming): RE2 is called so
 class RE2;
@@ -88,8 +88,8 @@ struct JoinedLines {
   std::uint64_t begin = 0;
   std::uint64_t end = 0;
   // Of the first line.
-  std::optional<records::ContainerMark> container = std::nullopt;
-  intake::LineAge age = {};
+  std::optional<storage::ContainerMark> container = std::nullopt;
+  ingest::LineAge age = {};
 };
 
 // Joins the lines of one program to records.

@@ -23,7 +23,7 @@
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/client_access.h"
+#include "net/client/connection_string.h"
 #include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 

@@ -20,12 +20,12 @@
 #include "cli/options.h"
 #include "cli/terminal.h"
 #include "cli/verbs.h"
+#include "net/client/admin/cluster_view.h"
 #include "net/client/client.h"
-#include "net/cluster/cluster_view.h"
-#include "net/reading/pause.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

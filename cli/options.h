@@ -17,8 +17,8 @@
 #include "cli/terminal.h"
 #include "cli/verify.h"
 #include "net/client/client.h"
-#include "net/intake/record_input.h"
-#include "net/text/quantity_text.h"
+#include "net/client/ingest/record_parser.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -36,7 +36,7 @@ struct GlobalOptions {
 struct AppendOptions {
   std::string stream;
   std::vector<std::string> files;  // empty or "-": standard input
-  intake::InputOptions input;
+  ingest::InputOptions input;
   JoinRule rule;
   std::string compression = "none";
   std::size_t batch_bytes = std::size_t{256} << 10;
@@ -63,7 +63,7 @@ struct JournalOptions {
   // Names or patterns with *, ? and [...]. Empty: all.
   std::vector<std::string> units;
   // For the messages. A journal field gives way to a field of this name.
-  intake::InputOptions input;
+  ingest::InputOptions input;
   // For lines that a program wrote to its output.
   JoinRule rule;
   // Also the fields that journald and logging libraries add to every entry.
@@ -77,7 +77,7 @@ struct FollowOptions {
   // As in is_excluded().
   std::vector<std::string> excluded;
   std::optional<JournalOptions> journal;
-  intake::InputOptions input;
+  ingest::InputOptions input;
   JoinRule rule;
   std::string compression = "none";
   // Empty: default_state_path().

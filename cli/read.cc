@@ -22,21 +22,21 @@
 #include "cli/text_file.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/tail_cursor.h"
-#include "net/query/condition.h"
-#include "net/query/counting.h"
-#include "net/query/matching.h"
-#include "net/query/query.h"
-#include "net/reading/event_time_tail.h"
-#include "net/reading/pattern_tail.h"
-#include "net/reading/record_tally.h"
-#include "net/reading/reverse_tail.h"
-#include "net/reading/search_hint.h"
-#include "net/reading/stream_choice.h"
-#include "net/text/quantity_text.h"
-#include "net/text/time_zone.h"
+#include "net/client/tail/count_table.h"
+#include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/pattern_tail.h"
+#include "net/client/tail/reverse_tail.h"
+#include "net/client/tail/search_hint.h"
+#include "net/client/tail/stream_selector.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/query/condition.h"
+#include "storage/query/matching.h"
+#include "storage/query/query.h"
+#include "storage/text/time_zone.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -150,7 +150,7 @@ class Reader {
       query_ = std::move(later);
     }
     // What surrounds a match does not match itself.
-    if (!options_.context.any()) query_.apply_to(wanted);
+    if (!options_.context.any()) apply_query(query_, wanted);
     return wanted;
   }
 
@@ -465,7 +465,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
                    .until = records.until,
                    .count = tally.request(),
                    .skip_gaps = records.skip_gaps};
-  wanted.apply_to(what);
+  apply_query(wanted, what);
   const auto named = choose_streams(session.client, records.streams, what);
   if (!named) return std::unexpected(with_advice(named.error()));
   const TailOptions where{.streams = what.streams, .shard = what.shard};
@@ -479,7 +479,7 @@ Outcome run_count(Session& session, const CountOptions& options) {
       session.terminal.status(gap_text(*gap));
     }
     const std::uint64_t before = tally.total();
-    TRY(tally.add(query::counts_in(tally.request(), *item)));
+    TRY(tally.add(counts_in(tally.request(), *item)));
     if (tally.total() / kProgressEvery > before / kProgressEvery) {
       session.terminal.progress(fmt::format("{} records counted", grouped(tally.total())));
     }

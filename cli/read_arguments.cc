@@ -22,15 +22,15 @@
 #include "cli/record_printer.h"
 #include "cli/terminal.h"
 #include "net/client/client.h"
-#include "net/query/query.h"
-#include "net/query/scanner.h"
-#include "net/query/unicode.h"
-#include "net/reading/record_tally.h"
-#include "net/reading/stream_choice.h"
-#include "net/text/quantity_text.h"
+#include "net/client/tail/count_table.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/query/lexer.h"
+#include "storage/query/query.h"
+#include "storage/query/unicode.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

@@ -11,9 +11,9 @@
 #include <utility>
 
 #include "cli/line_joiner.h"
-#include "net/intake/item_reader.h"
-#include "net/records/container_line.h"
+#include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
+#include "storage/parse/container_line.h"
 
 namespace lignum::cli {
 
@@ -27,11 +27,11 @@ bool RecordLines::passes(std::string_view line) const {
   const bool is_empty =
       ready_.empty() && complete_.empty() &&
       std::ranges::none_of(outputs_, [](const Output& output) { return output.parts.has_value(); });
-  return !joins_ && is_empty && !(containers_ && records::read_container_line(line));
+  return !joins_ && is_empty && !(containers_ && storage::read_container_line(line));
 }
 
 void RecordLines::add(JoinedLines line, Clock::time_point now) {
-  auto read = containers_ ? records::read_container_line(line.text) : std::nullopt;
+  auto read = containers_ ? storage::read_container_line(line.text) : std::nullopt;
   Output& output = outputs_.at(!read ? 0 : read->mark.from_stderr ? 2 : 1);
   output.last_line = now;
   read_to_ = line.end;
@@ -54,7 +54,7 @@ void RecordLines::add_part(Output& output, JoinedLines part, bool is_cut) {
   } else {
     output.parts = std::move(part);
   }
-  const bool is_full = output.parts->text.size() >= intake::ItemReader::kItemBytesMax;
+  const bool is_full = output.parts->text.size() >= ingest::ItemReader::kItemBytesMax;
   if (!is_cut || is_full) end_parts(output);
 }
 
@@ -135,7 +135,7 @@ std::optional<RecordLines::Record> RecordLines::next() {
   return record;
 }
 
-Result<std::optional<intake::Item>> JoinedItems::next() {
+Result<std::optional<ingest::Item>> JoinedItems::next() {
   for (;;) {
     if (auto item = take()) return item;
     if (error_) {
@@ -148,12 +148,12 @@ Result<std::optional<intake::Item>> JoinedItems::next() {
   }
 }
 
-std::optional<intake::Item> JoinedItems::take() {
+std::optional<ingest::Item> JoinedItems::take() {
   if (auto record = lines_.next()) {
     current_ = std::move(record->lines);
     number_ = current_.begin;
     next_number_ = record->next;
-    return intake::Item{
+    return ingest::Item{
         .text = current_.text, .container = std::move(current_.container), .age = current_.age};
   }
   if (piece_) next_number_ = (number_ = items_.number()) + 1;
@@ -173,7 +173,7 @@ Result<bool> JoinedItems::read() {
     error_ = next.error();
     return true;
   }
-  const std::optional<intake::Item>& item = *next;
+  const std::optional<ingest::Item>& item = *next;
   if (!item) {
     lines_.end({.parts = true});
     return false;

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "cli/line_joiner.h"
-#include "net/intake/item_reader.h"
+#include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {
@@ -114,10 +114,10 @@ class JoinedItems {
   static constexpr std::chrono::milliseconds kSilence{100};
 
   // `items` outlives it.
-  JoinedItems(intake::ItemReader& items, const JoinRule& rule) : items_(items), lines_(rule) {}
+  JoinedItems(ingest::ItemReader& items, const JoinRule& rule) : items_(items), lines_(rule) {}
 
   // As ItemReader::next().
-  [[nodiscard]] Result<std::optional<intake::Item>> next();
+  [[nodiscard]] Result<std::optional<ingest::Item>> next();
   // Number of the first line of the item that next() returned, and of the first line that is in no
   // item yet.
   [[nodiscard]] std::size_t number() const { return number_; }
@@ -125,15 +125,15 @@ class JoinedItems {
   [[nodiscard]] bool buffered() const { return items_.buffered(); }
 
  private:
-  [[nodiscard]] std::optional<intake::Item> take();
+  [[nodiscard]] std::optional<ingest::Item> take();
   // Reads one more item. False if nothing comes after the items that take() returns.
   [[nodiscard]] Result<bool> read();
 
-  intake::ItemReader& items_;
+  ingest::ItemReader& items_;
   RecordLines lines_;
   JoinedLines current_;
   // Follows the complete records: a piece, or a line that needs no joining.
-  std::optional<intake::Item> piece_;
+  std::optional<ingest::Item> piece_;
   bool in_pieces_ = false;
   std::optional<Error> error_;
   // Advances only while there is no input.

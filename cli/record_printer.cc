@@ -15,19 +15,19 @@
 #include <utility>
 #include <vector>
 
-#include "cli/follow/followed_file.h"
 #include "net/client/client.h"
-#include "net/intake/record_json.h"
-#include "net/logger/log_text.h"
-#include "net/query/condition.h"
-#include "net/query/unicode.h"
-#include "net/records/text_line.h"
-#include "net/text/quantity_text.h"
+#include "net/client/ingest/record_json.h"
+#include "net/client/logger/log_formatter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
-#include "storage/format/utf8.h"
+#include "storage/format/record_fields.h"
+#include "storage/parse/line_parser.h"
+#include "storage/query/condition.h"
+#include "storage/query/unicode.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::cli {
 
@@ -207,7 +207,7 @@ std::string print_short(const ReadRecord& record, const PrintOptions& options) {
     // It only matters to `logctl follow`.
     if (field.name == kPositionField) continue;
     const bool plain = options.escaping == Escaping::kVisible;
-    net::add_logfmt_pair(field.name, plain ? records::without_colors(field.value) : field.value,
+    net::add_logfmt_pair(field.name, plain ? storage::without_colors(field.value) : field.value,
                          out);
   }
   if (const auto delay = delay_of(record)) {
@@ -285,7 +285,7 @@ std::string print_template(const ReadRecord& record, std::string_view text) {
 }
 
 std::string print_json(const ReadRecord& record, OutputFormat format) {
-  const json::object object = intake::json_record(record);
+  const json::object object = ingest::json_record(record);
   if (format == OutputFormat::kJson) return json::serialize(object);
   std::string out;
   pretty(object, out, 0);
@@ -313,7 +313,7 @@ std::string format_text(const ReadRecord& record, const PrintOptions& options) {
 
 // Like visible(), but line breaks stay where the format puts them, and colours are left out.
 std::string visible_lines(std::string_view raw) {
-  const std::string plain = records::without_colors(raw);
+  const std::string plain = storage::without_colors(raw);
   std::string_view text = plain;
   std::string out;
   while (!text.empty()) {

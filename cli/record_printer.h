@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/query/condition.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
+#include "storage/query/condition.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

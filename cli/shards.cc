@@ -20,10 +20,10 @@
 #include "cli/options.h"
 #include "cli/terminal.h"
 #include "cli/verbs.h"
-#include "net/client/administration.h"
-#include "net/text/quantity_text.h"
+#include "net/client/admin/admin_types.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

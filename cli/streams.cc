@@ -24,11 +24,11 @@
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/tail_cursor.h"
-#include "net/reading/stream_choice.h"
-#include "net/text/quantity_text.h"
+#include "net/client/tail/stream_selector.h"
+#include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

@@ -18,7 +18,7 @@
 
 #include "cli/exit_code.h"
 #include "raft/base/error.h"
-#include "storage/format/utf8.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::cli {
 

@@ -17,7 +17,7 @@
 #include <system_error>
 #include <utility>
 
-#include "net/client/tail_cursor.h"
+#include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {

@@ -23,10 +23,10 @@
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/client/client_access.h"
-#include "net/text/nearest_word.h"
-#include "net/text/quantity_text.h"
+#include "net/client/connection_string.h"
 #include "raft/base/error.h"
+#include "storage/text/spelling.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

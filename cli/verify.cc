@@ -18,15 +18,15 @@
 
 #include "cli/exit_code.h"
 #include "cli/terminal.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
-#include "storage/format/data_layout.h"
-#include "storage/format/file.h"
-#include "storage/format/utf8.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/io/posix_file.h"
 #include "storage/node/leveldb_state_store.h"
-#include "storage/node/posix_file.h"
-#include "storage/scrub/scrub.h"
-#include "storage/scrub/scrub_report.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
+#include "storage/verify/verify.h"
+#include "storage/verify/verify_report.h"
 
 namespace lignum::cli {
 

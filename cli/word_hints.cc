@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/text/nearest_word.h"
 #include "raft/base/error.h"
+#include "storage/text/spelling.h"
 
 namespace lignum::cli {
 

@@ -1,45 +1,48 @@
-
 lignum_library(lignum_sim
-  SOURCES sim/sim_disk.cc sim/sim_handles.cc sim/sim_inode.cc sim/sim_tree.cc
-          sim/sim_world.cc
-  PUBLIC lignum_vocabulary lignum_formats)
+  SOURCES sim/env/sim_disk.cc sim/env/sim_disk_handles.cc sim/env/sim_inode.cc
+    sim/env/sim_directory.cc sim/env/sim_disk_state.cc
+  PUBLIC lignum_base lignum_formats)
 
 # Every order of events of a small cluster of cores.
 lignum_library(lignum_explore
-  SOURCES explore/cluster_state.cc explore/small_scope.cc
+  SOURCES explore/cluster_state.cc explore/model_checker.cc
   PUBLIC lignum_raft PRIVATE PkgConfig::XXHASH fmt::fmt)
 
 # The judge of what a run saw: pure, and apart from what it judges.
 lignum_library(lignum_check
   SOURCES check/final_log.cc check/history.cc
-          check/history_text.cc check/history_words.cc check/log_check.cc
+          check/history_text.cc check/history_tokens.cc check/log_check.cc
           check/order_sweep.cc check/reader_check.cc check/violation.cc
-  PUBLIC lignum_vocabulary)
+  PUBLIC lignum_base)
 
 # Whole clusters in virtual time.
 lignum_library(lignum_simulator
-  SOURCES sim/astray_clocks.cc sim/audit.cc sim/broken_batch.cc sim/churn.cc sim/damage.cc sim/dated_stream.cc sim/faults.cc sim/growth.cc sim/node_files.cc sim/partitions.cc sim/promise_checks.cc sim/quorum_loss.cc sim/rare_paths.cc sim/record_book.cc sim/replica_log.cc sim/rollback.cc sim/shortages.cc
-          sim/run.cc sim/run_plan.cc sim/safety_checks.cc sim/shrink.cc sim/sim_client.cc sim/sim_network.cc
-          sim/sim_node.cc sim/sim_ports.cc sim/sim_server.cc sim/state_checks.cc sim/tail_witness.cc sim/tenant.cc
-          sim/user.cc sim/user_trims.cc sim/workload.cc sim/world.cc
-  APART
-    sim/backups.cc
-    sim/moves.cc
-    sim/wanderer.cc
-    sim/user_reads.cc
-  PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer lignum_client lignum_routing
-         lignum_formats fmt::fmt)
+  SOURCES sim/nemesis/clock_skew.cc sim/checker/audit.cc sim/workload/invalid_batch.cc
+    sim/nemesis/membership_churn.cc sim/nemesis/log_corruption.cc
+    sim/workload/retention_workload.cc sim/nemesis/sim_nemesis.cc
+    sim/workload/placement_workload.cc sim/nemesis/node_file_corruption.cc
+    sim/nemesis/partitions.cc sim/checker/message_invariants.cc sim/nemesis/quorum_loss.cc
+    sim/nemesis/buggify_plan.cc sim/workload/record_registry.cc sim/checker/replica_log.cc
+    sim/nemesis/rollback.cc sim/nemesis/resource_faults.cc sim/run.cc sim/run_plan.cc
+    sim/checker/safety_checks.cc sim/shrink.cc sim/env/sim_client.cc sim/env/sim_network.cc
+    sim/env/sim_node.cc sim/env/sim_env.cc sim/env/sim_server.cc sim/checker/state_checks.cc
+    sim/checker/tail_order_checker.cc sim/workload/auth_workload.cc sim/workload/client_workload.cc
+    sim/workload/trim_workload.cc sim/workload/workload.cc sim/env/world.cc
+  APART sim/workload/backup_workload.cc sim/workload/move_workload.cc
+    sim/workload/resuming_reader.cc sim/workload/client_workload_reads.cc
+  PUBLIC lignum_sim lignum_check lignum_restore lignum_service lignum_wire lignum_peer
+    lignum_client lignum_routing lignum_formats fmt::fmt)
 
 # Real processes, which the tests start, too.
 lignum_library(lignum_processes
   SOURCES live/node.cc live/process.cc
-  PUBLIC lignum_vocabulary)
+  PUBLIC lignum_base)
 
 # Clusters of real processes.
 lignum_library(lignum_live
-  SOURCES live/catalogue_faults.cc live/damage.cc live/fault.cc live/fault_plan.cc
-          live/injector.cc live/live_run.cc live/devices.cc live/pipe.cc live/reader.cc live/recorder.cc live/room.cc live/site.cc
-          live/workload.cc
+  SOURCES live/metadata_faults.cc live/corruption.cc live/fault.cc live/fault_plan.cc
+    live/live_nemesis.cc live/live_run.cc live/devices.cc live/pipe_workload.cc live/reader.cc
+    live/recorder.cc live/sandbox.cc live/live_cluster.cc live/workload.cc
   APART live/live_command.cc
   PUBLIC lignum_processes lignum_check lignum_client lignum_routing
   PRIVATE lignum_live_report lignum_simulator lignum_text CLI11::CLI11 fmt::fmt)
@@ -52,13 +55,13 @@ set_target_properties(lignum_faults PROPERTIES
 
 # Runs in processes of their own, one or many, and what is told of them.
 lignum_library(lignum_runs
-  SOURCES seed_farm.cc seed_report.cc single_run.cc
+  SOURCES seed_runner.cc seed_report.cc single_run.cc
   PUBLIC lignum_simulator)
 
 # The page about a run against a real cluster.
 lignum_library(lignum_live_report
-  SOURCES live/report.cc live/report_canvas.cc live/report_drawing.cc
-  PUBLIC lignum_vocabulary PRIVATE fmt::fmt)
+  SOURCES live/report.cc live/report_canvas.cc live/report_chart.cc
+  PUBLIC lignum_base PRIVATE fmt::fmt)
 
 add_executable(jepsen main.cc sim_command.cc)
 target_link_libraries(jepsen PRIVATE lignum_runs lignum_explore lignum_live lignum_words CLI11::CLI11)

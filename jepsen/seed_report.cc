@@ -13,10 +13,10 @@
 #include <string_view>
 #include <utility>
 
-#include "jepsen/sim/faults.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/run.h"
-#include "jepsen/sim/workload.h"
-#include "jepsen/sim/world.h"
+#include "jepsen/sim/workload/workload.h"
 #include "raft/base/check.h"
 
 namespace lignum::jepsen {

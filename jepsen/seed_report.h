@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
+#include "jepsen/sim/env/world.h"
 #include "jepsen/sim/run.h"
-#include "jepsen/sim/workload.h"
-#include "jepsen/sim/world.h"
+#include "jepsen/sim/workload/workload.h"
 
 namespace lignum::jepsen {
 

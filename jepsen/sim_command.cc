@@ -22,10 +22,10 @@
 #include <fmt/format.h>
 #include "cli/word_hints.h"
 #include "jepsen/check/log_check.h"
-#include "jepsen/explore/small_scope.h"
+#include "jepsen/explore/model_checker.h"
 #include "jepsen/live/live_command.h"
-#include "jepsen/seed_farm.h"
 #include "jepsen/seed_report.h"
+#include "jepsen/seed_runner.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/single_run.h"
 #include "raft/base/find_mutant.h"

@@ -25,14 +25,14 @@
 #include <vector>
 
 #include "jepsen/seed_report.h"
-#include "jepsen/sim/faults.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/shrink.h"
-#include "jepsen/sim/world.h"
-#include "net/wire/moment.h"
 #include "raft/base/check.h"
 #include "raft/base/function_ref.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::jepsen {
 

@@ -1,5 +1,5 @@
 # The vocabulary that every floor stands on, and the pure consensus core.
-lignum_library(lignum_vocabulary SOURCES base/check.cc base/error.cc base/mutant.cc)
+lignum_library(lignum_base SOURCES base/check.cc base/error.cc base/mutant.cc)
 
 lignum_library(lignum_raft
   SOURCES
@@ -10,7 +10,7 @@ lignum_library(lignum_raft
     election.cc
     invariants.cc
     leader.cc
-    log_acceptance.cc
+    follower.cc
     log_view.cc
     membership.cc
     messages.cc
@@ -21,4 +21,4 @@ lignum_library(lignum_raft
     reconfiguration.cc
     recovery.cc
     write_tracker.cc
-  PUBLIC lignum_vocabulary)
+  PUBLIC lignum_base)

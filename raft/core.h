@@ -158,7 +158,7 @@ class Core {
   [[nodiscard]] Output take_output();
   // The same, but reuses the memory of `output`. If the host always passes the same object, and
   // gives each PersistOp back with reuse() after its on_persisted(), then a busy leader and its
-  // followers do not allocate (tests/raft/core_bench.cc).
+  // followers do not allocate (tests/bench/core_bench.cc).
   void take_output(Output& output);
   void reuse(PersistOp spent);
 

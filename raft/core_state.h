@@ -1,6 +1,6 @@
 #pragma once
 
-// The state of a Core. Private to raft/: election.cc, commitment.cc, log_acceptance.cc and
+// The state of a Core. Private to raft/: election.cc, commitment.cc, follower.cc and
 // reconfiguration.cc each implement one part of the protocol on it. What a leader knows of its
 // followers and sends them is in leader.h. core.cc connects them to the interface, and
 // invariants.cc checks the state.
@@ -85,7 +85,7 @@ struct Core::State {
   void release_reads();
   void fail_reads();
 
-  // ---- log_acceptance.cc: how a follower handles a leader's messages.
+  // ---- follower.cc: how a follower handles a leader's messages.
   void on_append(const ReplicaId& from, AppendEntries& request);
   void on_heartbeat(const ReplicaId& from, const Heartbeat& heartbeat);
   void on_snapshot(const ReplicaId& from, const InstallSnapshot& install);

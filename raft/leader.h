@@ -16,7 +16,7 @@
 #include "raft/options.h"
 #include "raft/output.h"
 #include "raft/progress.h"
-#include "raft/ring.h"
+#include "raft/ring_buffer.h"
 
 namespace lignum::raft {
 

@@ -91,7 +91,7 @@ struct Snapshot {
   friend bool operator==(const Snapshot&, const Snapshot&) = default;
 };
 
-// The host transfers the bytes of a snapshot (server/snapshot/snapshot_sender.h,
+// The host transfers the bytes of a snapshot (server/replica/snapshot/snapshot_sender.h,
 // snapshot_receiver.h). When they are complete, verified and staged, but not yet installed, it
 // passes this message to the follower's Core::step. The reply is an AppendReply.
 struct InstallSnapshot {

@@ -22,7 +22,7 @@
 
 #include "raft/base/types.h"
 #include "raft/messages.h"
-#include "raft/ring.h"
+#include "raft/ring_buffer.h"
 
 namespace lignum::raft {
 

@@ -13,8 +13,8 @@
 // elect, and which brings their logs up to its own.
 //
 // The operator decides whether the lost replicas are really gone; this code cannot know. Pure
-// values: the same facts give the same plan on every node. server/group/offline_node.h executes the
-// plan on a data directory that no server uses.
+// values: the same facts give the same plan on every node. server/group/host/offline_node.h
+// executes the plan on a data directory that no server uses.
 
 #include <cstdint>
 #include <optional>

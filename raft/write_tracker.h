@@ -16,7 +16,7 @@
 #include "raft/hard_state.h"
 #include "raft/messages.h"
 #include "raft/output.h"
-#include "raft/ring.h"
+#include "raft/ring_buffer.h"
 
 namespace lignum::raft {
 

@@ -5,74 +5,71 @@ lignum_library(lignum_state
   SOURCES
     access/access_table.cc
     access/rate_limits.cc
-    meta/cluster_map.cc
-    meta/meta_records.cc
-    meta/meta_state.cc
-    meta/move_book.cc
-    meta/placement.cc
-    meta/shard_balance.cc
-    meta/stream_config.cc
-    meta/stream_limits.cc
-    meta/stream_settings.cc
-    meta/user_book.cc
-    shard/admission.cc
-    shard/append_ages.cc
-    shard/consumer_table.cc
-    shard/producer_table.cc
-    shard/retention.cc
-    shard/shard_records.cc
-    shard/shard_state.cc
-  PUBLIC lignum_vocabulary lignum_raft lignum_formats lignum_routing lignum_schema lignum_tls fmt::fmt)
+    state/meta/cluster_map.cc
+    state/meta/meta_records.cc
+    state/meta/meta_state.cc
+    state/meta/move_table.cc
+    state/meta/placement.cc
+    state/meta/shard_balance.cc
+    state/meta/stream_config.cc
+    state/meta/stream_limits.cc
+    base/stream_settings.cc
+    state/meta/user_table.cc
+    state/shard/admission.cc
+    state/shard/append_ages.cc
+    state/shard/consumer_table.cc
+    state/shard/producer_table.cc
+    state/shard/retention.cc
+    state/shard/shard_records.cc
+    state/shard/shard_state.cc
+  PUBLIC lignum_base lignum_raft lignum_formats lignum_routing lignum_schema lignum_tls fmt::fmt)
 
 lignum_library(lignum_group
   SOURCES
     base/halted.cc
+    base/pending_counts.cc
+    base/state_machine.cc
     base/waiters.cc
+    consumers/consumer_membership.cc
     consumers/coordinator.cc
-    consumers/membership.cc
-    group/change_feed.cc
-    group/data_directory.cc
-    group/data_group.cc
-    group/data_group_shards.cc
+    group/data/change_feed.cc
+    group/data/data_group.cc
+    group/data/idle_work.cc
+    group/data/load_meter.cc
+    group/data/retention_manager.cc
+    group/data/shard_mover.cc
+    group/data/shard_reader.cc
     group/group.cc
-    group/group_files.cc
-    group/group_host.cc
     group/group_reader.cc
-    group/group_seat.cc
-    group/idle_work.cc
-    group/load_meter.cc
-    group/member_keeper.cc
-    group/meta_group.cc
-    group/meta_group_commands.cc
-    group/offline_node.cc
-    group/open_work.cc
-    group/placer.cc
-    group/retainer.cc
-    group/seat_keeper.cc
-    group/shard_mover.cc
-    group/shard_reader.cc
-    group/size_keeper.cc
+    group/host/data_directory.cc
+    group/host/group_files.cc
+    group/host/group_host.cc
+    group/host/hosted_group.cc
+    group/host/offline_node.cc
+    group/host/recovery_report.cc
+    group/host/replica_reconciler.cc
+    group/membership_reconciler.cc
+    group/meta/meta_group.cc
+    group/meta/replica_allocator.cc
+    group/meta/size_reporter.cc
+    group/router.cc
     group/stream_sizes.cc
-    repair/log_repairer.cc
-    repair/log_scrubber.cc
-    repair/repair_answers.cc
-    repair/repair_image_fetch.cc
-    repair/survivor_facts.cc
     replica/catch_up.cc
     replica/clocks.cc
-    replica/disk_watch.cc
+    replica/disk_space_guard.cc
+    replica/disk_watchdog.cc
+    replica/housekeeper.cc
+    replica/initial_state.cc
     replica/leadership.cc
-    replica/log_room.cc
     replica/log_writer.cc
+    replica/repair/log_repairer.cc
+    replica/repair/log_scrubber.cc
+    replica/repair/repair_source.cc
+    replica/repair/snapshot_fetcher.cc
     replica/replica.cc
-    replica/replica_boot.cc
-    replica/replica_life.cc
-    replica/upkeep.cc
-    snapshot/checkpoints.cc
-    base/state_machine.cc
-    snapshot/snapshot_receiver.cc
-    snapshot/snapshot_sender.cc
-    router.cc
+    replica/snapshot/checkpoints.cc
+    replica/snapshot/snapshot_receiver.cc
+    replica/snapshot/snapshot_sender.cc
   PUBLIC lignum_state lignum_raft lignum_log lignum_files lignum_formats lignum_routing lignum_schema
     lignum_wire lignum_wire_schema fmt::fmt)
 
@@ -81,8 +78,8 @@ lignum_library(lignum_search
   SOURCES
     search/column_counter.cc
     search/field_columns.cc
-    search/judges.cc
-    search/sieve.cc
+    search/collectors.cc
+    search/index_filter.cc
   PUBLIC lignum_log lignum_query Boost::headers)
 
 # Decode, route, encode.
@@ -98,9 +95,9 @@ lignum_library(lignum_service
     service/forward.cc
     service/loads.cc
     service/node.cc
-    service/rates.cc
+    service/quota.cc
     service/read.cc
-    service/rights.cc
+    service/authorization.cc
     service/search.cc
     service/sections.cc
     service/shards.cc
@@ -131,98 +128,98 @@ lignum_library(lignum_kafka
 # Requests and replies of other log systems, for the HTTP interface.
 lignum_library(lignum_http_formats
   SOURCES
-    http/formats/json_body.cc
-    http/formats/logql_address.cc
-    http/formats/logql_scanner.cc
-    http/formats/loki_labels.cc
-    http/formats/otlp_logs.cc
-    http/formats/otlp_records.cc
-    http/formats/sent_record.cc
-    http/formats/encodings.cc
+    http/json_body.cc
+    http/loki/logql/ip_matcher.cc
+    http/loki/logql/lexer.cc
+    http/loki/logql/labels.cc
+    http/otlp/otlp_logs.cc
+    http/otlp/otlp_records.cc
+    http/push_batch.cc
+    http/proto_reader.cc
   APART
-    http/formats/logql.cc
-    http/formats/logql_evaluation.cc
-    http/formats/logql_filter.cc
-    http/formats/logql_lines.cc
-    http/formats/logql_parsers.cc
-    http/formats/logql_samples.cc
-    http/formats/logql_stages.cc
-    http/formats/logql_template.cc
-    http/formats/loki_push.cc
-    http/formats/loki_replies.cc
-    http/formats/otlp_value.cc
+    http/loki/logql/logql.cc
+    http/loki/logql/evaluation.cc
+    http/loki/logql/filter.cc
+    http/loki/logql/log_query.cc
+    http/loki/logql/parsers.cc
+    http/loki/logql/range_aggregation.cc
+    http/loki/logql/stages.cc
+    http/loki/logql/template.cc
+    http/loki/push_decoder.cc
+    http/loki/replies.cc
+    http/otlp/otlp_value.cc
   PUBLIC lignum_client lignum_formats lignum_wire Boost::json
-  PRIVATE lignum_query lignum_records lignum_state protobuf::libprotobuf-lite fmt::fmt
+  PRIVATE lignum_query lignum_parse lignum_state protobuf::libprotobuf-lite fmt::fmt
           PkgConfig::RE2)
 
 # Links between nodes, and how a node joins.
 lignum_library(lignum_peers
   SOURCES
     peer/address_book.cc
-    peer/clock_watch.cc
+    peer/clock_offset_monitor.cc
     peer/cluster_links.cc
     peer/join.cc
-    peer/peer_inlet.cc
+    peer/inbound_session.cc
     peer/peer_link.cc
-    peer/peer_outlet.cc
+    peer/outbound_session.cc
   PUBLIC lignum_group lignum_peer lignum_rpc lignum_files lignum_wire_schema Boost::headers
-  PRIVATE lignum_client lignum_reading lignum_text fmt::fmt)
+  PRIVATE lignum_client lignum_tail lignum_text fmt::fmt)
 
 # Streams over HTTP: a client of the cluster within the node.
 lignum_library(lignum_http
   SOURCES
-    http/append_records.cc
-    http/append_run.cc
-    http/count_records.cc
+    http/api/append_records.cc
+    http/api/append_run.cc
+    http/api/count_records.cc
     http/exchange.cc
-    http/gate.cc
+    http/authenticator.cc
     http/http_service.cc
-    http/loki_parameters.cc
-    http/loki_range.cc
-    http/read_records.cc
+    http/loki/parameters.cc
+    http/loki/range_query.cc
+    http/api/read_records.cc
     http/backend.cc
     http/push.cc
-    http/query_watch.cc
+    http/query_watchdog.cc
     http/readiness.cc
     http/request.cc
     http/routes.cc
-    http/streams.cc
+    http/api/streams.cc
     http/tenants.cc
     http/transport.cc
     http/user_client.cc
-    http/workers.cc
+    http/worker_pool.cc
   APART
-    http/http_door.cc
+    http/http_server.cc
     http/connection.cc
-    http/loki_index.cc
-    http/loki_metric.cc
-    http/loki_query.cc
-    http/loki_tail.cc
-    http/metrics.cc
-    http/page.cc
+    http/loki/labels_api.cc
+    http/loki/metric_query.cc
+    http/loki/query_api.cc
+    http/loki/tail_api.cc
+    http/api/metrics.cc
+    http/ui/page.cc
     http/web_socket.cc
-  PUBLIC lignum_service lignum_client lignum_edges lignum_rpc lignum_tls
-  PRIVATE lignum_cluster_view lignum_http_formats lignum_intake lignum_query lignum_reading lignum_records lignum_text
+  PUBLIC lignum_service lignum_client lignum_process lignum_rpc lignum_tls
+  PRIVATE lignum_cluster_view lignum_http_formats lignum_ingest lignum_query lignum_tail lignum_parse lignum_text
     Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH prometheus-cpp::core)
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
 set_source_files_properties(http/web_socket.cc PROPERTIES
   COMPILE_OPTIONS -Wno-deprecated-declarations)
-set(page ${CMAKE_CURRENT_SOURCE_DIR}/http/page/index.html)
-set_source_files_properties(http/page.cc PROPERTIES
+set(page ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/index.html)
+set_source_files_properties(http/ui/page.cc PROPERTIES
   COMPILE_DEFINITIONS "LIGNUM_PAGE=\"${page}\"" OBJECT_DEPENDS ${page})
 
 lignum_library(lignum_options
   SOURCES
     settings/options.cc
   PUBLIC lignum_text fmt::fmt
-  PRIVATE lignum_backup_edges lignum_formats)
+  PRIVATE lignum_backup_runner lignum_formats)
 
-lignum_library(lignum_edges
+lignum_library(lignum_process
   SOURCES
     process/access_log.cc
     settings/command_line.cc
-    process/inner_client.cc
-    process/lane_ports.cc
+    process/internal_client.cc
+    process/asio_env.cc
     process/logging.cc
     process/work_pool.cc
   PUBLIC lignum_options Boost::headers Threads::Threads
@@ -237,18 +234,18 @@ lignum_library(lignum_restore
 # The process: what is made in which order.
 lignum_library(lignum_app
   SOURCES
-    app.cc
+    app/app.cc
     backup/backup_schedule.cc
     backup/restore_command.cc
-    front_ends.cc
+    app/front_ends.cc
     process/credentials.cc
-    start_steps.cc
+    app/startup.cc
     process/supervisor.cc
-    recover_command.cc
+    app/recover_command.cc
     process/resources.cc
-    service_handler.cc
-  PUBLIC lignum_edges lignum_service
-  PRIVATE lignum_backup_edges lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc lignum_text)
+    app/service_handler.cc
+  PUBLIC lignum_process lignum_service
+  PRIVATE lignum_backup_runner lignum_http lignum_kafka lignum_peers lignum_restore lignum_rpc lignum_text)
 
 add_executable(logd main.cc)
 target_link_libraries(logd PRIVATE lignum_app)

@@ -19,15 +19,15 @@
 #include <fmt/format.h>
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "server/app.h"
+#include "server/app/app.h"
+#include "server/app/recover_command.h"
+#include "server/app/startup.h"
 #include "server/backup/restore_command.h"
-#include "server/process/lane_ports.h"
+#include "server/process/asio_env.h"
 #include "server/process/logging.h"
 #include "server/process/supervisor.h"
-#include "server/recover_command.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
-#include "server/start_steps.h"
 
 namespace {
 

@@ -5,15 +5,16 @@ lignum_library(lignum_formats
   SOURCES
     format/checksums.cc
     format/compression.cc
-    format/disk_reserve.cc
-    format/file.cc
+    io/disk_reserve.cc
+    io/file.cc
     format/level.cc
     format/record_batch.cc
     format/record_batch_builder.cc
     format/record_batch_reader.cc
     format/record_codec.cc
-    format/utf8.cc
-  PUBLIC lignum_vocabulary
+    text/utf8.cc
+    io/sleep.cc
+  PUBLIC lignum_base
   PRIVATE PkgConfig::ISAL PkgConfig::XXHASH PkgConfig::ZSTD PkgConfig::LZ4 PkgConfig::SNAPPY
           ZLIB::ZLIB fmt::fmt)
 
@@ -22,59 +23,113 @@ lignum_library(lignum_files
   SOURCES
     node/hard_state_block.cc
     node/hard_state_file.cc
-    node/image_transfer.cc
+    node/snapshot_file_transfer.cc
     node/leveldb_state_store.cc
-    node/posix_file.cc
+    io/posix_file.cc
     node/replica_list.cc
-    node/write_trial.cc
+    io/write_mode.cc
   APART
     node/identity_file.cc
-    node/snapshot_image.cc
+    node/snapshot_file.cc
   PUBLIC lignum_formats
   PRIVATE leveldb::leveldb PkgConfig::XXHASH fmt::fmt)
 
 # What a search knows of a segment without reading it.
-lignum_library(lignum_finder
+lignum_library(lignum_search_index
   SOURCES
-    finder/finder.cc
-    finder/finder_version.cc
-    finder/finder_writer.cc
+    search/search_index.cc
+    search/search_index_version.cc
+    search/search_index_writer.cc
   PUBLIC lignum_formats
   PRIVATE PkgConfig::UTF8PROC)
 
 # The segmented, append-only log of a group.
 lignum_library(lignum_log
   SOURCES
-    log/kept_entries.cc
+    log/sparse_reader.cc
     log/log_cleaner.cc
     log/log_reads.cc
     log/log_recovery.cc
     log/log_repair.cc
     log/log_replacement.cc
-    log/log_stage.cc
-    log/log_survey.cc
+    log/staged_log.cc
+    log/corruption_map.cc
     log/segment.cc
-    log/segment_preparation.cc
+    log/segment_preallocator.cc
     log/segment_writer.cc
     log/segmented_log.cc
     log/segment_frames.cc
     log/idle_jobs.cc
     log/log_search.cc
-    log/packed_file.cc
+    log/compressed_file.cc
   APART
     log/segment_index.cc
     log/manifest.cc
     log/frame_codec.cc
-  PUBLIC lignum_finder lignum_formats
+  PUBLIC lignum_search_index lignum_formats
   PRIVATE fmt::fmt)
 
 # The offline checker of a data directory.
-lignum_library(lignum_scrub
+lignum_library(lignum_verify
   SOURCES
-    scrub/scrub.cc
-    scrub/scrub_group.cc
-    scrub/scrub_report.cc
+    verify/verify.cc
+    verify/verify_group.cc
+    verify/verify_report.cc
   APART
-    scrub/scrub_segment.cc
+    verify/verify_segment.cc
   PUBLIC lignum_files lignum_log
   PRIVATE fmt::fmt)
+
+# Parses and prints sizes, durations and times.
+lignum_library(lignum_text
+  SOURCES
+    text/spelling.cc
+    text/units.cc
+    text/time_zone.cc
+  APART
+    text/time_parser.cc
+  PUBLIC lignum_base
+  PRIVATE lignum_formats fmt::fmt ${CCTZ_LIBRARY})
+
+# What records of other programs mean: their levels, times and messages.
+lignum_library(lignum_parse
+  SOURCES
+    parse/container_line.cc
+    parse/json_members.cc
+    parse/level_parser.cc
+  APART
+    parse/field_mapping.cc
+    parse/json_record.cc
+    parse/line_parser.cc
+  PUBLIC lignum_base lignum_formats lignum_text Boost::json
+  PRIVATE fmt::fmt PkgConfig::RE2)
+
+# The query language of the command line and the nodes.
+lignum_library(lignum_query
+  SOURCES
+    query/condition.cc
+    query/counting.cc
+    query/json_text.cc
+    query/logfmt.cc
+    query/match_guard.cc
+    query/parser.cc
+    query/phrase.cc
+    query/prefilter.cc
+    query/query.cc
+    query/lexer.cc
+    query/unicode.cc
+    query/tokenizer.cc
+  APART
+    query/matching.cc
+  PUBLIC lignum_base
+  PRIVATE lignum_formats lignum_parse Boost::json fmt::fmt PkgConfig::RE2 PkgConfig::UTF8PROC)
+
+# Object stores for backups: a directory, or S3.
+lignum_library(lignum_object
+  SOURCES
+    object/directory_store.cc
+    object/store_url.cc
+  APART
+    object/s3_store.cc
+  PUBLIC lignum_base
+  PRIVATE lignum_files lignum_text Boost::headers fmt::fmt OpenSSL::Crypto PkgConfig::CURL)

@@ -14,7 +14,7 @@
 #include "cli/bench/limit_server.h"
 #include "cli/bench/workload.h"
 #include "raft/base/error.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 
 namespace lignum::cli {
 

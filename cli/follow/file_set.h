@@ -20,7 +20,7 @@
 #include "cli/follow/followed_file.h"
 #include "cli/follow/log_file.h"
 #include "cli/line_joiner.h"
-#include "net/intake/record_input.h"
+#include "net/client/ingest/record_parser.h"
 
 namespace lignum::cli {
 
@@ -47,7 +47,7 @@ class FileSet {
     bool from_end = false;
     // Files that appear later are not read.
     bool once = false;
-    intake::InputOptions input;
+    ingest::InputOptions input;
     JoinRule rule;
     // Open at most so many files.
     std::size_t open_max = std::numeric_limits<std::size_t>::max();

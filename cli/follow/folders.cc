@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "cli/follow/log_file.h"
-#include "net/reading/pause.h"
+#include "storage/io/sleep.h"
 
 namespace lignum::cli {
 

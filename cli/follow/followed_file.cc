@@ -21,11 +21,12 @@
 #include "cli/line_joiner.h"
 #include "cli/record_lines.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/records/container_line.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
-#include "storage/format/utf8.h"
+#include "storage/format/record_fields.h"
+#include "storage/parse/container_line.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::cli {
 
@@ -126,7 +127,7 @@ std::string longest_position(std::string_view name) {
   return position_text(name, {.position = kMost - 1, .tail = 0, .ends = {kMost}});
 }
 
-intake::InputOptions with_file(intake::InputOptions input, const FileMark& mark,
+ingest::InputOptions with_file(ingest::InputOptions input, const FileMark& mark,
                                const std::string& position) {
   input.fields.push_back({.name = std::string(kFileField), .value = mark.path});
   input.fields.push_back({.name = std::string(kPositionField), .value = position});
@@ -134,7 +135,7 @@ intake::InputOptions with_file(intake::InputOptions input, const FileMark& mark,
     if (std::ranges::find(input.fields, name, &Field::name) != input.fields.end()) return;
     input.fields.push_back({.name = std::string(name), .value = std::string(value)});
   };
-  if (const auto place = records::container_of(mark.path)) {
+  if (const auto place = storage::container_of(mark.path)) {
     add("namespace", place->space);
     add("pod", place->pod);
     add("container", place->container);
@@ -166,7 +167,7 @@ std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
 }
 
 FollowedFile::FollowedFile(std::uint32_t number, FileMark mark, LogFile file,
-                           intake::InputOptions input, const JoinRule& rule)
+                           ingest::InputOptions input, const JoinRule& rule)
     : number_(number),
       mark_(std::move(mark)),
       file_(std::move(file)),
@@ -307,9 +308,9 @@ void FollowedFile::take_joined(std::deque<FollowedRecord>& records) {
   }
 }
 
-void FollowedFile::add_record(const intake::Item& item, const FilePosition& next,
+void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next,
                               std::deque<FollowedRecord>& records) {
-  if (input_.format == intake::InputFormat::kJson && is_blank(item.text)) return;
+  if (input_.format == ingest::InputFormat::kJson && is_blank(item.text)) return;
   auto taken = intake_.take(item);
   // Only strict input is refused.
   CHECK(taken.has_value());

@@ -18,10 +18,10 @@
 #include "cli/line_joiner.h"
 #include "cli/record_lines.h"
 #include "net/client/client.h"
-#include "net/client/record_fields.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/intake/record_intake.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::cli {
 
@@ -85,8 +85,6 @@ inline constexpr std::string_view kFileField = "file";
 // "NAME:POSITION/HASH": FileMark::name, where the next record begins in the file, and tail_hash()
 // of what is before it, if known. With ":OUTPUT:END", the lines of this output (RecordLines) are in
 // records up to END, too.
-using net::kPositionField;
-
 struct FilePosition {
   std::uint64_t position = 0;
   std::optional<std::uint32_t> tail;
@@ -122,7 +120,7 @@ class FollowedFile {
   static constexpr std::chrono::seconds kNewFor{5};
 
   // `mark.position`: where reading begins. `input`: without the fields of the file.
-  FollowedFile(std::uint32_t number, FileMark mark, LogFile file, intake::InputOptions input,
+  FollowedFile(std::uint32_t number, FileMark mark, LogFile file, ingest::InputOptions input,
                const JoinRule& rule);
   FollowedFile(const FollowedFile&) = delete;
   FollowedFile& operator=(const FollowedFile&) = delete;
@@ -193,7 +191,7 @@ class FollowedFile {
   void add_lines(Clock::time_point now, std::deque<FollowedRecord>& records);
   void take_joined(std::deque<FollowedRecord>& records);
   // `next`: where the file continues after this record.
-  void add_record(const intake::Item& item, const FilePosition& next,
+  void add_record(const ingest::Item& item, const FilePosition& next,
                   std::deque<FollowedRecord>& records);
 
   const std::uint32_t number_;
@@ -201,8 +199,8 @@ class FollowedFile {
   LogFile file_;
   // The value of kPositionField in `input_`. The longest one: records have room for the real one.
   const std::string reserved_position_;
-  intake::InputOptions input_;
-  intake::RecordIntake intake_;
+  ingest::InputOptions input_;
+  ingest::RecordIntake intake_;
   PrefixHash prefix_;
   // The last time at which the content was compared or read.
   std::optional<Clock::time_point> compared_at_;
@@ -211,7 +209,7 @@ class FollowedFile {
   // The last time at which everything in the file was read.
   std::optional<Clock::time_point> caught_up_at_;
   // Of the lines that were read last.
-  intake::LineAge age_;
+  ingest::LineAge age_;
   // Where the record begins that is added next.
   std::uint64_t record_begin_;
   // The last line was a piece that the next one continues.

@@ -31,10 +31,10 @@
 #include "cli/terminal.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/reading/pause.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "storage/io/sleep.h"
 
 namespace lignum::cli {
 

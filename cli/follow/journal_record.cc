@@ -20,12 +20,13 @@
 #include "cli/line_joiner.h"
 #include "cli/options.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/intake/record_intake.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::cli {
 
@@ -90,7 +91,7 @@ namespace {
 
 // Names in a record that only `follow` gives. A program that uses one gets another.
 constexpr std::array<std::string_view, 8> kTaken = {
-    kLevelHeader, kFileField, kPositionField, intake::kParseErrorField,
+    kLevelHeader, kFileField, kPositionField, ingest::kParseErrorField,
     "host",       "unit",     "user_unit",    "pid"};
 
 // Fields that are the same in all entries of a program, or nearly.
@@ -148,13 +149,13 @@ TimeMs time_of(const JournalEntry& entry) {
 }
 
 // Value, level and the members of a JSON object.
-Record read_message(std::string_view message, const intake::InputOptions& input) {
-  intake::InputOptions options = input;
+Record read_message(std::string_view message, const ingest::InputOptions& input) {
+  ingest::InputOptions options = input;
   options.syslog = false;
   options.strict = false;
   options.level.reset();
-  if (options.format == intake::InputFormat::kJson && message.starts_with('{')) {
-    if (auto parsed = intake::parse_record(message, options)) {
+  if (options.format == ingest::InputFormat::kJson && message.starts_with('{')) {
+    if (auto parsed = ingest::parse_record(message, options)) {
       const auto members = static_cast<std::ptrdiff_t>(input.fields.size());
       for (auto field = parsed->record.fields.begin() + members;
            field != parsed->record.fields.end(); ++field) {
@@ -163,8 +164,8 @@ Record read_message(std::string_view message, const intake::InputOptions& input)
       return std::move(parsed->record);
     }
   }
-  options.format = intake::InputFormat::kLines;
-  auto parsed = intake::parse_record(message, options);
+  options.format = ingest::InputFormat::kLines;
+  auto parsed = ingest::parse_record(message, options);
   CHECK(parsed.has_value());
   return std::move(parsed->record);
 }
@@ -198,7 +199,7 @@ std::vector<Field> others_of(const JournalEntry& entry, bool all) {
 }
 
 // Fields of the command line count more than others of the same name.
-void add_fields(std::vector<Field> fields, const intake::InputOptions& input, Record& record) {
+void add_fields(std::vector<Field> fields, const ingest::InputOptions& input, Record& record) {
   for (Field& field : fields) {
     if (std::ranges::find(input.fields, field.name, &Field::name) == input.fields.end()) {
       record.fields.push_back(std::move(field));
@@ -207,7 +208,7 @@ void add_fields(std::vector<Field> fields, const intake::InputOptions& input, Re
 }
 
 void add_reason(const std::string& why, Record& record) {
-  record.fields.push_back({.name = std::string(intake::kParseErrorField), .value = why});
+  record.fields.push_back({.name = std::string(ingest::kParseErrorField), .value = why});
 }
 
 // The message, and a line for each field that the program gave.
@@ -234,7 +235,7 @@ std::string_view unit_of(const JournalEntry& entry) {
 }
 
 std::vector<Record> journal_records(const JournalEntry& entry, const JournalOptions& options,
-                                    const Field& position, intake::RecordParts& parts) {
+                                    const Field& position, ingest::RecordParts& parts) {
   Record record = read_message(entry.value("MESSAGE"), options.input);
   const auto priority = priority_of(entry);
   // journald gives this one to every line of a standard output. A level in the line says more.
@@ -250,7 +251,7 @@ std::vector<Record> journal_records(const JournalEntry& entry, const JournalOpti
     add_reason("the entry has no MESSAGE", record);
   }
   record.fields.push_back(position);
-  if (const auto fits = intake::RecordParts::check(record); !fits) {
+  if (const auto fits = ingest::RecordParts::check(record); !fits) {
     constexpr std::size_t kValueBytesMax = 4096;
     std::vector<Field> source = source_of(entry);
     std::erase_if(source, [](const Field& field) { return field.value.size() > kValueBytesMax; });

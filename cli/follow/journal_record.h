@@ -13,7 +13,7 @@
 #include "cli/line_joiner.h"
 #include "cli/options.h"
 #include "net/client/client.h"
-#include "net/intake/record_intake.h"
+#include "net/client/ingest/record_builder.h"
 
 namespace lignum::cli {
 
@@ -67,6 +67,6 @@ class JournalJoiner {
 [[nodiscard]] std::vector<Record> journal_records(const JournalEntry& entry,
                                                   const JournalOptions& options,
                                                   const Field& position,
-                                                  intake::RecordParts& parts);
+                                                  ingest::RecordParts& parts);
 
 }  // namespace lignum::cli

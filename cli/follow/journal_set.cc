@@ -35,6 +35,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::cli {
 

@@ -17,7 +17,7 @@
 #include "cli/follow/journal_record.h"
 #include "cli/line_joiner.h"
 #include "cli/options.h"
-#include "net/intake/record_intake.h"
+#include "net/client/ingest/record_builder.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -128,7 +128,7 @@ class JournalSet {
   std::vector<std::unique_ptr<Journal>> journals_;
   // Of files that were not found.
   std::vector<JournalMark> missing_;
-  intake::RecordParts parts_;
+  ingest::RecordParts parts_;
   std::uint32_t next_number_;
   bool skips_present_;
   Volatile volatile_;

@@ -20,10 +20,11 @@
 #include "cli/follow/follow_state.h"
 #include "cli/follow/followed_file.h"
 #include "net/client/client.h"
-#include "net/reading/reverse_tail.h"
-#include "net/wire/succession.h"
+#include "net/client/tail/reverse_tail.h"
+#include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::cli {
 

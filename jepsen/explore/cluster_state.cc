@@ -12,7 +12,7 @@
 #include <vector>
 
 #include <xxhash.h>
-#include "jepsen/explore/small_scope.h"
+#include "jepsen/explore/model_checker.h"
 #include "raft/base/check.h"
 #include "raft/base/types.h"
 #include "raft/core.h"

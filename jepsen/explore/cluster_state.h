@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "jepsen/explore/small_scope.h"
+#include "jepsen/explore/model_checker.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/messages.h"

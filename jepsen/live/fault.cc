@@ -12,14 +12,14 @@
 #include <span>
 #include <string_view>
 
-#include "jepsen/live/catalogue_faults.h"
-#include "jepsen/live/damage.h"
+#include "jepsen/live/corruption.h"
 #include "jepsen/live/devices.h"
-#include "jepsen/live/fault_page.h"
+#include "jepsen/live/fault_shim_control.h"
+#include "jepsen/live/live_cluster.h"
+#include "jepsen/live/metadata_faults.h"
 #include "jepsen/live/node.h"
 #include "jepsen/live/process.h"
-#include "jepsen/live/room.h"
-#include "jepsen/live/site.h"
+#include "jepsen/live/sandbox.h"
 
 namespace lignum::jepsen::live {
 

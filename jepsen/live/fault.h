@@ -4,10 +4,10 @@
 #include <span>
 #include <string_view>
 
-#include "jepsen/live/damage.h"
+#include "jepsen/live/corruption.h"
+#include "jepsen/live/live_cluster.h"
 #include "jepsen/live/recorder.h"
-#include "jepsen/live/room.h"
-#include "jepsen/live/site.h"
+#include "jepsen/live/sandbox.h"
 #include "raft/base/random.h"
 
 namespace lignum::jepsen::live {

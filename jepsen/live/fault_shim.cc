@@ -14,7 +14,7 @@
 #include <cstdlib>
 #include <ctime>
 
-#include "jepsen/live/fault_page.h"
+#include "jepsen/live/fault_shim_control.h"
 
 namespace {
 

@@ -22,8 +22,8 @@
 #include "jepsen/live/fault_plan.h"
 #include "jepsen/live/live_run.h"
 #include "jepsen/live/process.h"
-#include "jepsen/live/room.h"
-#include "net/text/quantity_text.h"
+#include "jepsen/live/sandbox.h"
+#include "storage/text/units.h"
 
 namespace lignum::jepsen::live {
 

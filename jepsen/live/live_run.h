@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "jepsen/live/fault_plan.h"
-#include "jepsen/live/room.h"
+#include "jepsen/live/sandbox.h"
 
 namespace lignum::jepsen::live {
 

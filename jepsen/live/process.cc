@@ -230,7 +230,7 @@ void write_file(const std::filesystem::path& path, std::string_view text) {
 }
 
 bool full_proof() {
-  const char* proof = std::getenv("LIGNUM_PROOF");
+  const char* proof = std::getenv("LIGNUM_STRESS");
   return proof != nullptr && std::string_view(proof) == "full";
 }
 

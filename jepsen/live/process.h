@@ -140,7 +140,7 @@ class TemporaryDirectory {
 [[nodiscard]] std::string read_file(const std::filesystem::path& path);
 void write_file(const std::filesystem::path& path, std::string_view text);
 
-// True when the long versions of the proofs are asked for (LIGNUM_PROOF=full).
+// True when the long versions of the proofs are asked for (LIGNUM_STRESS=full).
 [[nodiscard]] bool full_proof();
 
 }  // namespace lignum::cluster

@@ -17,7 +17,7 @@
 #include "jepsen/live/process.h"
 #include "jepsen/live/recorder.h"
 #include "jepsen/live/workload.h"
-#include "jepsen/sim/record_book.h"
+#include "jepsen/sim/workload/record_registry.h"
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

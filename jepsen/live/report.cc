@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "jepsen/live/report_canvas.h"
-#include "jepsen/live/report_drawing.h"
+#include "jepsen/live/report_chart.h"
 #include "jepsen/live/timeline.h"
 #include "raft/base/error.h"
 

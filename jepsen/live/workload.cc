@@ -13,11 +13,11 @@
 #include <vector>
 
 #include "jepsen/check/history.h"
-#include "jepsen/live/pipe.h"
+#include "jepsen/live/pipe_workload.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/reader.h"
 #include "jepsen/live/recorder.h"
-#include "jepsen/sim/record_book.h"
+#include "jepsen/sim/workload/record_registry.h"
 #include "net/client/client.h"
 #include "net/routing/hash_ring.h"
 #include "raft/base/check.h"

@@ -15,10 +15,10 @@
 #include <string_view>
 #include <vector>
 
-#include "jepsen/sim/faults.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "jepsen/sim/run_plan.h"
-#include "jepsen/sim/workload.h"
-#include "jepsen/sim/world.h"
+#include "jepsen/sim/workload/workload.h"
 
 namespace lignum::jepsen {
 

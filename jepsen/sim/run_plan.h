@@ -4,13 +4,13 @@
 #include <cstdint>
 #include <string>
 
-#include "jepsen/sim/astray_clocks.h"
-#include "jepsen/sim/faults.h"
-#include "jepsen/sim/rare_paths.h"
-#include "jepsen/sim/sim_network.h"
-#include "jepsen/sim/sim_node.h"
-#include "jepsen/sim/workload.h"
-#include "net/wire/moment.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/nemesis/buggify_plan.h"
+#include "jepsen/sim/nemesis/clock_skew.h"
+#include "jepsen/sim/nemesis/sim_nemesis.h"
+#include "jepsen/sim/workload/workload.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::jepsen {
 

@@ -8,8 +8,8 @@
 
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/moment.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {

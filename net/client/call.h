@@ -10,8 +10,8 @@
 #include <string>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/moment.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 

@@ -1,5 +1,5 @@
 // The part of ClientShell that runs in the user's threads. The part that runs in the client's
-// thread is in client_shell.cc.
+// thread is in asio_client.cc.
 
 #include "net/client/client.h"
 
@@ -18,16 +18,16 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/asio_client.h"
 #include "net/client/call.h"
-#include "net/client/client_shell.h"
-#include "net/client/client_tail.h"
-#include "net/client/producer.h"
-#include "net/client/producer_batch.h"
-#include "net/client/tail_reader.h"
+#include "net/client/producer/producer.h"
+#include "net/client/producer/producer_batch.h"
+#include "net/client/tail/client_tail.h"
+#include "net/client/tail/tail_reader.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/moment.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"

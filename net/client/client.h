@@ -30,11 +30,13 @@
 #include <variant>
 #include <vector>
 
-#include "net/client/administration.h"  // IWYU pragma: export
+#include "net/client/admin/admin_types.h"  // IWYU pragma: export
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/format/read_record.h"  // IWYU pragma: export
+#include "storage/query/counts.h"        // IWYU pragma: export
 
 namespace lignum {
 
@@ -66,11 +68,6 @@ struct Record {
 [[nodiscard]] std::vector<std::byte> to_bytes(std::string_view text);
 
 // A record whose data the caller owns. The data must be valid until append_view returns.
-struct FieldView {
-  std::string_view name;
-  std::string_view value;
-  bool null_value = false;
-};
 struct BorrowedRecord {
   std::optional<TimeMs> time;
   std::optional<Bytes> key;
@@ -197,26 +194,6 @@ struct StreamDescription {
   std::map<std::string, std::string> config{};
 };
 
-// A record that was read. The views are valid until the next call of Tail::next.
-struct ReadRecord {
-  std::string_view stream;
-  StreamId stream_id;
-  ShardNumber shard;
-  Offset offset;
-  TimeUs append_time = 0;
-  TimeMs event_time = 0;
-  std::optional<Bytes> key;
-  Bytes value;
-  std::optional<Level> level;
-  // Without the level.
-  std::span<const FieldView> fields;
-  // Nanoseconds after event_time, below 1,000,000. Only records that were pushed to the Loki or
-  // OpenTelemetry endpoint have them.
-  std::optional<std::uint32_t> event_nanos = std::nullopt;
-  // As in Record.
-  bool null_value = false;
-};
-
 // Requested records that no longer exist (kTrimmed), or that the node cannot read (kCorrupt, kIo).
 struct Gap {
   std::string stream;
@@ -225,50 +202,6 @@ struct Gap {
   Offset from;  // first missing record
   Offset to;    // first existing record after them
   Errc reason = Errc::kTrimmed;
-};
-
-// Which records to count together: those that agree in everything that is set here.
-struct CountBy {
-  // Event times in the same interval of this length. 0: all times.
-  TimeUs interval = 0;
-  bool level = false;
-  // The value of a field, named as in a query (docs/query.md). Empty: all values.
-  std::string field;
-  std::string second_field = {};
-  // Also sum up the numbers in this field (Counts::numbers). Empty: only count.
-  std::string of = {};
-  // One of the intervals begins at this time.
-  TimeUs origin = 0;
-};
-
-// What the records of a group have in common. Only what CountBy asks for is set.
-struct RecordGroup {
-  TimeUs time = 0;  // the start of the interval
-  // Records without a level, or without the field, have a group of their own.
-  std::optional<Level> level;
-  std::optional<std::string> value;
-  std::optional<std::string> second_value = {};
-  friend auto operator<=>(const RecordGroup&, const RecordGroup&) = default;
-};
-
-// The numbers that the records of a group have in the field CountBy::of.
-struct Numbers {
-  std::uint64_t count = 0;
-  double sum = 0;
-  double least = 0;
-  double most = 0;
-  // How often each one occurs, rounded to three digits.
-  std::map<double, std::uint64_t> rounded;
-};
-
-struct Counts {
-  // The stream that all these records belong to. Set by Tail::next and query::counts_in.
-  std::string stream = {};
-  std::map<RecordGroup, std::uint64_t> records;
-  // Only for groups in which a record has a number.
-  std::map<RecordGroup, Numbers> numbers;
-  // Names of fields in records without CountBy::field. Only the first ones.
-  std::set<std::string, std::less<>> other_fields;
 };
 
 // The start position of a tail.
@@ -301,7 +234,7 @@ struct TailOptions {
   // but batches with one arrive whole, and old nodes skip none: `filter` is needed as well.
   std::string query = {};
   // Have the nodes count the records: next() returns Counts, in any order. Records that a node
-  // cannot count still come as records, so handle both (net/query/counting.h). Needs `query` if
+  // cannot count still come as records, so handle both (storage/query/counting.h). Needs `query` if
   // there is a `filter`; not for tails that follow or start with kLast. cursor() is of no use then.
   std::optional<CountBy> count = {};
   // Return missing records as a Gap and continue. Otherwise the tail ends with an error.

@@ -16,8 +16,8 @@
 #include "net/client/connection_core.h"
 #include "net/client/routing_cache.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/moment.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 

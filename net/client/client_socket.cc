@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/client_access.h"
+#include "net/client/connection_string.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "net/client/client_access.h"
+#include "net/client/connection_string.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/tls_engine.h"
 #include "net/wire/message.h"

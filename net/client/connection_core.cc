@@ -10,10 +10,10 @@
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message.h"
-#include "net/wire/moment.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

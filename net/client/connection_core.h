@@ -13,8 +13,8 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/moment.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

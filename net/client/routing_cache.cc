@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/wire/succession.h"
+#include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 

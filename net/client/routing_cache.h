@@ -25,8 +25,9 @@ class RoutingCache {
   static constexpr std::size_t kShardsMax = 262144;
 
   // Decides whether the client may use a node of the cluster with this id. The first cluster is
-  // accepted, and one that has taken its place (net/wire/succession.h): then all that was known of
-  // the old one is forgotten. kUnavailable for others, with a text that follows the node's address.
+  // accepted, and one that has taken its place (net/wire/cluster_lineage.h): then all that was
+  // known of the old one is forgotten. kUnavailable for others, with a text that follows the node's
+  // address.
   [[nodiscard]] Result<void> admit_cluster(const std::string& id);
 
   // Takes routing information from a response. Ignores other responses, and routing tables older

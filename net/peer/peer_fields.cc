@@ -12,7 +12,7 @@
 #include "raft/entry.h"
 #include "raft/membership.h"
 #include "storage/format/checksums.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 
 namespace lignum::net {
 

@@ -14,7 +14,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/membership.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 
 namespace lignum::net {
 

@@ -24,7 +24,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 
 namespace lignum::net {
 

@@ -28,7 +28,7 @@
 
 namespace lignum::net {
 
-// Kafka's topic settings by name (server/meta/stream_config.h).
+// Kafka's topic settings by name (server/state/meta/stream_config.h).
 using StreamConfig = std::map<std::string, std::string, std::less<>>;
 
 struct StreamRoute {

@@ -27,9 +27,9 @@
 
 #include "net/rpc/turn_scheduler.h"
 #include "net/wire/login_slots.h"
-#include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

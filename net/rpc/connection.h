@@ -13,8 +13,8 @@
 
 #include "net/rpc/turn_scheduler.h"
 #include "net/wire/login_slots.h"
-#include "net/wire/moment.h"
 #include "net/wire/session.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::net {
 

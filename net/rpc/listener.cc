@@ -33,10 +33,10 @@
 
 #include "net/rpc/connection.h"
 #include "net/wire/login_slots.h"
-#include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::net {

@@ -10,11 +10,11 @@
 #include <vector>
 
 #include "net/rpc/listener.h"
-#include "net/wire/door.h"
-#include "net/wire/moment.h"
+#include "net/wire/protocol_detector.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

@@ -7,8 +7,8 @@
 #include <string_view>
 #include <utility>
 
-#include "net/wire/moment.h"
 #include "net/wire/session_account.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::net {
 

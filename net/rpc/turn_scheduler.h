@@ -14,7 +14,7 @@
 #include <string_view>
 #include <utility>
 
-#include "net/wire/moment.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::net {
 

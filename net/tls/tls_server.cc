@@ -19,7 +19,7 @@
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_engine.h"
 #include "net/tls/tls_session.h"
-#include "net/wire/door.h"
+#include "net/wire/protocol_detector.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"

@@ -12,10 +12,10 @@
 
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_engine.h"
-#include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

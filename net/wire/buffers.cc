@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "net/wire/moment.h"
 #include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

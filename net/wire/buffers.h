@@ -10,7 +10,7 @@
 #include <span>
 #include <vector>
 
-#include "net/wire/moment.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

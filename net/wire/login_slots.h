@@ -11,7 +11,7 @@
 #include <functional>
 #include <memory>
 
-#include "net/wire/moment.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::net {
 

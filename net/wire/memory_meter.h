@@ -4,7 +4,7 @@
 // See docs/design/0031-budgets.md.
 //
 // Code charges before it allocates, or directly after an allocation of bounded size. Amounts are
-// estimates; tests/http/request_memory_tests.cc compares them with what is really allocated.
+// estimates; tests/server/http/request_memory_test.cc compares them with what is really allocated.
 
 #include <cstddef>
 #include <limits>

@@ -9,15 +9,15 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/tls/login.h"
 #include "net/wire/budget.h"
-#include "net/wire/moment.h"
-#include "net/wire/searches.h"
+#include "net/wire/login.h"
+#include "net/wire/search_requests.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

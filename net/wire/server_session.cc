@@ -17,10 +17,10 @@
 #include "net/wire/buffers.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/message.h"
-#include "net/wire/moment.h"
 #include "net/wire/session_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "net/wire/moment.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {

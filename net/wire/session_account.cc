@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "net/wire/budget.h"
-#include "net/wire/moment.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::net {
 

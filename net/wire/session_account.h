@@ -12,8 +12,8 @@
 #include <string_view>
 
 #include "net/wire/budget.h"
-#include "net/wire/moment.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 
 namespace lignum::net {
 

@@ -21,7 +21,7 @@ struct MutantLine {
 
 // What a run says where a check fails: a piece of the sentence, with "#" for each number.
 namespace killers {
-// Of the promises that are watched at every step (jepsen/sim/safety_checks.cc).
+// Of the promises that are watched at every step (jepsen/sim/checker/safety_checks.cc).
 inline constexpr std::string_view kVoteNotOnDisk = "in term #, which is not on its disk";
 inline constexpr std::string_view kVoteForgotten = "forgot that it voted for";
 inline constexpr std::string_view kVotedForLess = "before its own, which ends in";
@@ -53,10 +53,10 @@ inline constexpr std::string_view kStatesDiverge =
 inline constexpr std::string_view kClosedDiffers = "and closed different times";
 inline constexpr std::string_view kClosedOutOfOrder =
     "which is not between those of its neighbours";
-// Of clusters that decide where their replicas lie (jepsen/sim/growth.cc).
+// Of clusters that decide where their replicas lie (jepsen/sim/workload/placement_workload.cc).
 inline constexpr std::string_view kFewerVoters = "voters, and it had";
 inline constexpr std::string_view kDeletedMember = "has deleted its replica of group #, which is";
-// Of starts, and of the end of a run (jepsen/sim/run.cc, damage.cc).
+// Of starts, and of the end of a run (jepsen/sim/run.cc, nemesis/log_corruption.cc).
 inline constexpr std::string_view kLeftOver = "though nobody asks for anything";
 inline constexpr std::string_view kHarmlessStart = "for damaged, and nothing has damaged them";
 inline constexpr std::string_view kDamageStays = "its log is still damaged";
@@ -77,19 +77,21 @@ inline constexpr std::string_view kTail = "tail: shard";
 inline constexpr std::string_view kTrim = "trim: shard";
 inline constexpr std::string_view kMissed = "missed: shard";
 inline constexpr std::string_view kTime = "time: shard";
-// Of tails, as they show their records (jepsen/sim/tail_witness.cc, wanderer.cc).
+// Of tails, as they show their records (jepsen/sim/checker/tail_order_checker.cc,
+// resuming_reader.cc).
 inline constexpr std::string_view kTailOrder = "is out of order: # of shard";
 inline constexpr std::string_view kTailProtocol = "a tail ended with protocol";
-// Of records with a known age, under clocks that go astray (jepsen/sim/dated_stream.cc).
+// Of records with a known age, under clocks that go astray
+// (jepsen/sim/workload/retention_workload.cc).
 inline constexpr std::string_view kYoungDeleted = "retention has deleted a record after # ms";
 inline constexpr std::string_view kTailStands = "a tail stands still";
 inline constexpr std::string_view kTimeMoved = "a reader has moved the time of a group";
-// Of a user whose rights change (jepsen/sim/tenant.cc).
+// Of a user whose rights change (jepsen/sim/workload/auth_workload.cc).
 inline constexpr std::string_view kForbidden = "and node # knew that it had no right to it";
-// Of shards that move (jepsen/sim/moves.cc).
+// Of shards that move (jepsen/sim/workload/move_workload.cc).
 inline constexpr std::string_view kSection = "section # of shard";
 inline constexpr std::string_view kSectionsDiffer = "and the catalogue do not agree on section";
-// Of backups (jepsen/sim/backups.cc).
+// Of backups (jepsen/sim/workload/backup_workload.cc).
 inline constexpr std::string_view kBackupLacks = "a backup lacks records";
 inline constexpr std::string_view kBackupUnusable = "a backup cannot be restored";
 inline constexpr std::string_view kHalfRestored = "a node starts from half of a restore";

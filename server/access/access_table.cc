@@ -10,10 +10,10 @@
 #include <string_view>
 #include <utility>
 
-#include "net/tls/login.h"
+#include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
-#include "server/meta/stream_settings.h"
+#include "server/base/stream_settings.h"
 
 namespace lignum::server {
 

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "net/tls/login.h"
+#include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"

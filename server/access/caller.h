@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "net/tls/login.h"
+#include "net/wire/login.h"
 
 namespace lignum::server {
 

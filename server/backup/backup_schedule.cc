@@ -17,25 +17,25 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include "net/backup/backup_expiry.h"
-#include "net/backup/backup_folder.h"
-#include "net/backup/backup_keys.h"
-#include "net/backup/backup_run.h"
-#include "net/backup/backup_store.h"
-#include "net/backup/key_file.h"
-#include "net/backup/live_backup.h"
-#include "net/backup/store_url.h"
+#include "net/client/backup/backup_job.h"
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/expiry.h"
+#include "net/client/backup/key_file.h"
+#include "net/client/backup/repository.h"
+#include "net/client/backup/runner.h"
 #include "net/client/client.h"
 #include "net/proto/cluster.pb.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
-#include "server/base/ports.h"
-#include "server/process/inner_client.h"
+#include "server/base/env.h"
+#include "server/process/internal_client.h"
 #include "server/process/logging.h"
 #include "server/service/dispatch.h"
 #include "server/settings/options.h"
+#include "storage/object/object_store.h"
+#include "storage/object/store_url.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -75,8 +75,8 @@ class BackupSchedule::Worker {
   std::optional<Node> wait_until(Clock::time_point time) EXCLUDES(mutex_);
   // Returns the time until a backup is due.
   Result<Duration> turn(const Node& node) EXCLUDES(mutex_);
-  Result<Duration> look(net::BackupStore& store, const net::BackupKeys& keys) EXCLUDES(mutex_);
-  Result<void> back_up(net::BackupStore& store, const Node& node, const net::BackupKeys& keys)
+  Result<Duration> look(storage::BackupStore& store, const net::BackupKeys& keys) EXCLUDES(mutex_);
+  Result<void> back_up(storage::BackupStore& store, const Node& node, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
   void expire(net::BackupFolder folder, const std::string& newest) EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
@@ -150,7 +150,7 @@ std::optional<BackupSchedule::Worker::Node> BackupSchedule::Worker::wait_until(
 
 Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node& node) {
   // Each time, so that new credentials and keys are used without a restart.
-  TRY_ASSIGN(store, net::open_store(options_.backup_to, interrupted_));
+  TRY_ASSIGN(store, storage::open_store(options_.backup_to, interrupted_));
   net::BackupKeys keys{.clusters = {node.cluster_key}};
   TRY_ASSIGN(due, look(*store, keys));
   // On every node, so that a missing file is reported before that node leads.
@@ -172,7 +172,7 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::turn(const Node
   return look(*store, keys);
 }
 
-Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::look(net::BackupStore& store,
+Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::look(storage::BackupStore& store,
                                                                       const net::BackupKeys& keys) {
   net::BackupFolder folder(store, cluster_, keys);
   TRY_ASSIGN(ages, net::read_ages(folder));
@@ -185,7 +185,7 @@ Result<BackupSchedule::Worker::Duration> BackupSchedule::Worker::look(net::Backu
   return Duration(ages_.due(now, Duration(options_.backup_every).count()) - now);
 }
 
-Result<void> BackupSchedule::Worker::back_up(net::BackupStore& store, const Node& node,
+Result<void> BackupSchedule::Worker::back_up(storage::BackupStore& store, const Node& node,
                                              const net::BackupKeys& keys) {
   const Clock::time_point begun = Clock::now();
   Clock::time_point logged = begun;

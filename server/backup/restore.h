@@ -15,12 +15,12 @@
 #include <string>
 #include <vector>
 
-#include "net/backup/backup_folder.h"
+#include "net/client/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/group/group_files.h"
-#include "storage/format/file.h"
+#include "server/group/host/group_files.h"
+#include "storage/io/file.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {

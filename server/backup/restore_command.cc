@@ -18,28 +18,28 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include "net/backup/backup_check.h"
-#include "net/backup/backup_folder.h"
-#include "net/backup/backup_keys.h"
-#include "net/backup/backup_store.h"
-#include "net/backup/key_file.h"
-#include "net/backup/live_backup.h"
-#include "net/backup/store_url.h"
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/key_file.h"
+#include "net/client/backup/repository.h"
+#include "net/client/backup/runner.h"
+#include "net/client/backup/verify.h"
 #include "net/proto/backup.pb.h"
-#include "net/text/quantity_text.h"
 #include "net/tls/cluster_keys.h"
-#include "net/wire/succession.h"
+#include "net/wire/cluster_lineage.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/backup/restore.h"
-#include "server/meta/meta_state.h"
 #include "server/process/credentials.h"
 #include "server/settings/command_line.h"
-#include "storage/format/data_layout.h"
-#include "storage/format/file.h"
+#include "server/state/meta/meta_state.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/io/posix_file.h"
 #include "storage/node/identity_file.h"
-#include "storage/node/posix_file.h"
+#include "storage/object/object_store.h"
+#include "storage/object/store_url.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 
@@ -52,7 +52,7 @@ struct Chosen {
   bool deleted = false;
 };
 
-Result<std::string> choose_cluster(const RestoreRequest& request, net::BackupStore& store) {
+Result<std::string> choose_cluster(const RestoreRequest& request, storage::BackupStore& store) {
   TRY_ASSIGN(folders, net::BackupFolder::clusters(store));
   std::vector<std::string> clusters;
   for (const std::string& cluster : folders) {
@@ -167,7 +167,7 @@ bool is_later(const Result<schema::BackupRecord>& backup, const std::string& nam
 
 // The newest backup that fits the request.
 Result<Chosen> choose(const RestoreRequest& request, const RestoreParts& parts,
-                      net::BackupStore& store, const net::BackupKeys& keys) {
+                      storage::BackupStore& store, const net::BackupKeys& keys) {
   TRY_ASSIGN(until, latest_time(request, parts.now.wall_us));
   TRY_ASSIGN(cluster, choose_cluster(request, store));
   net::BackupFolder folder(store, cluster, keys);
@@ -304,7 +304,7 @@ void print_outcome(const RestoreRequest& request, const RestoreParts& parts,
 Result<void> run_restore(const RestoreRequest& request, const RestoreParts& parts) {
   // A signal ends the process.
   const std::atomic<bool> never = false;
-  TRY_ASSIGN(store, net::open_store(request.url, never));
+  TRY_ASSIGN(store, storage::open_store(request.url, never));
   if (const auto all = store->include_old_versions(); !all) parts.remark(all.error().message());
   TRY_ASSIGN(keys, keys_for_restore(request, parts));
   TRY_ASSIGN(chosen, choose(request, parts, *store, keys));

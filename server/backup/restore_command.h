@@ -10,7 +10,7 @@
 #include <string>
 
 #include "raft/base/error.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "server/settings/command_line.h"
 
 namespace lignum::server {

@@ -21,13 +21,14 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
+#include "server/base/stream_settings.h"
 #include "server/base/waiters.h"
-#include "server/consumers/membership.h"
+#include "server/consumers/consumer_membership.h"
+#include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
-#include "server/replica/upkeep.h"
-#include "server/shard/consumer_table.h"
-#include "server/shard/shard_state.h"
+#include "server/state/shard/consumer_table.h"
+#include "server/state/shard/shard_state.h"
 
 namespace lignum::server {
 

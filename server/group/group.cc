@@ -10,11 +10,11 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
-#include "server/snapshot/checkpoints.h"
+#include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/checksums.h"
 
 namespace lignum::server {

@@ -13,10 +13,10 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
+#include "server/base/pending_counts.h"
 #include "server/base/state_machine.h"
 #include "server/group/group_reader.h"
-#include "server/group/open_work.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 
@@ -44,8 +44,8 @@ class LeaderHint {
 // A replica with its state machine: the common base of the meta group and the data groups. Starts
 // and stops the replica, and passes messages of other nodes to it.
 //
-// Owned by the group's seat (group_seat.h). Stays on one lane, where every method is called unless
-// its comment says otherwise.
+// Owned by the group's seat (hosted_group.h). Stays on one lane, where every method is called
+// unless its comment says otherwise.
 class Group : public ReplicaOwner {
  public:
   Group(const Group&) = delete;

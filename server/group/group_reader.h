@@ -11,11 +11,11 @@
 #include "net/proto/backup.pb.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
-#include "server/shard/shard_state.h"
+#include "server/state/shard/shard_state.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {

@@ -21,7 +21,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/shard/producer_table.h"
+#include "server/state/shard/producer_table.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log.h"
 

@@ -13,11 +13,11 @@
 namespace lignum::server {
 
 // The sizes of the shards that this node leads, for retention by size, and what the leader of
-// group 0 has decided to delete from them (server/meta/stream_limits.h).
+// group 0 has decided to delete from them (server/state/meta/stream_limits.h).
 //
 // Owned by the group host, shared by its groups; called from any thread. Once a second the leader
 // of a data group reports its shards, and deletes what cut() says. The meta group sends the sizes
-// to the leader of group 0 and stores its decisions here (server/group/size_keeper.h).
+// to the leader of group 0 and stores its decisions here (server/group/meta/size_reporter.h).
 class StreamSizes {
  public:
   // A shard is sent again after this time, even if nothing has changed.

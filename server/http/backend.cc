@@ -12,15 +12,16 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/admin/cluster_view.h"
+#include "net/client/asio_client.h"
 #include "net/client/client.h"
-#include "net/client/client_shell.h"
-#include "net/cluster/cluster_view.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "server/base/stream_settings.h"
 #include "server/http/user_client.h"
 #include "server/process/access_log.h"
-#include "server/shard/consumer_table.h"
+#include "server/state/shard/consumer_table.h"
 
 namespace lignum::server::http {
 

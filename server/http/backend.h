@@ -21,13 +21,13 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
+#include "server/group/router.h"
+#include "server/http/authenticator.h"
 #include "server/http/exchange.h"
-#include "server/http/gate.h"
 #include "server/http/user_client.h"
 #include "server/process/access_log.h"
-#include "server/process/inner_client.h"
+#include "server/process/internal_client.h"
 #include "server/process/latencies.h"
-#include "server/router.h"
 
 namespace lignum::server::http {
 

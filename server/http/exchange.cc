@@ -13,7 +13,7 @@
 
 #include "raft/base/error.h"
 #include "server/http/transport.h"
-#include "storage/format/utf8.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::server::http {
 

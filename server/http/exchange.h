@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "net/tls/login.h"
 #include "net/tls/tls_engine.h"
 #include "net/wire/budget.h"
+#include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "server/access/caller.h"
 #include "server/http/request.h"

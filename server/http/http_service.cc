@@ -12,7 +12,6 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/reading/pause.h"
 #include "net/wire/budget.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -20,21 +19,22 @@
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
+#include "server/group/router.h"
+#include "server/http/authenticator.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/gate.h"
-#include "server/http/http_door.h"
-#include "server/http/query_watch.h"
+#include "server/http/http_server.h"
+#include "server/http/query_watchdog.h"
 #include "server/http/readiness.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/user_client.h"
-#include "server/process/inner_client.h"
-#include "server/router.h"
+#include "server/process/internal_client.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/rates.h"
-#include "server/service/rights.h"
+#include "server/service/quota.h"
+#include "storage/io/sleep.h"
 
 namespace lignum::server::http {
 

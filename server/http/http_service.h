@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "server/http/gate.h"
-#include "server/http/http_door.h"
+#include "server/http/authenticator.h"
+#include "server/http/http_server.h"
 #include "server/process/access_log.h"
-#include "server/process/inner_client.h"
+#include "server/process/internal_client.h"
 #include "server/process/latencies.h"
 #include "server/service/dispatch.h"
 

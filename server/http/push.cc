@@ -18,31 +18,31 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/asking_client.h"
+#include "net/client/admin/admin_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
-#include "net/client/record_fields.h"
-#include "net/intake/record_intake.h"
+#include "net/client/ingest/record_builder.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/http/append_run.h"
+#include "server/base/stream_settings.h"
+#include "server/http/api/append_run.h"
 #include "server/http/backend.h"
 #include "server/http/exchange.h"
-#include "server/http/formats/loki_push.h"
-#include "server/http/formats/otlp_logs.h"
-#include "server/http/formats/sent_record.h"
-#include "server/http/http_door.h"
+#include "server/http/http_server.h"
+#include "server/http/loki/push_decoder.h"
+#include "server/http/otlp/otlp_logs.h"
+#include "server/http/push_batch.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/tenants.h"
 #include "server/http/user_client.h"
-#include "server/meta/stream_settings.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/format/record_fields.h"
 
 namespace lignum::server::http {
 
@@ -119,7 +119,7 @@ std::uint64_t print_of(StreamId stream, const SentRecord& sent) {
 void ContentAppend::add(SentRecord record) {
   std::uint64_t print = print_of(stream_.id, record);
   if (lines_.empty()) shard_ = ShardNumber(static_cast<std::uint32_t>(print % stream_.shards));
-  intake::RecordParts parts(fmt::format("{:x}", print));
+  ingest::RecordParts parts(fmt::format("{:x}", print));
   for (Record& part : parts.cut(std::move(record.record), {})) {
     lines_.push_back({.record = std::move(part), .print = print++});
   }
@@ -194,16 +194,16 @@ void stamp(const std::optional<std::string>& tenant, SentRecord& sent) {
   std::vector<Field>& fields = sent.record.fields;
   // Doubling would take memory that is not charged.
   fields.reserve(fields.size() + 1);
-  fields.insert(fields.begin(), {.name = std::string(net::kNanosHeader),
+  fields.insert(fields.begin(), {.name = std::string(kNanosHeader),
                                  .value = std::to_string(*sent.time_ns % kPerMs)});
 }
 
 // Fields that leave no room for the message become a part of it, which may be stored in parts.
 // Those of stamp() stay.
 void make_room(Record& record) {
-  if (intake::RecordParts::check(record)) return;
+  if (ingest::RecordParts::check(record)) return;
   std::size_t kept = 0;
-  for (const std::string_view name : {net::kNanosHeader, kTenantField}) {
+  for (const std::string_view name : {kNanosHeader, kTenantField}) {
     const bool stamped = kept < record.fields.size() && record.fields[kept].name == name &&
                          record.fields[kept].value.size() <= kTenantBytesMax;
     if (stamped) ++kept;
@@ -220,7 +220,7 @@ using Streams = std::map<std::string, KnownStream, std::less<>>;
 
 AppendRun::Outcome append_new(const Backend& backend, std::vector<SentRecord> records) {
   AppendRun run(backend.client);
-  intake::RecordParts parts(writer_name());
+  ingest::RecordParts parts(writer_name());
   for (SentRecord& sent : records) {
     for (const Record& part : parts.cut(std::move(sent.record), {})) run.add(sent.stream, part);
   }

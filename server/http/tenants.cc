@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/query/labels.h"
-#include "net/query/query.h"
 #include "raft/base/error.h"
-#include "server/http/formats/logql_filter.h"
+#include "server/http/loki/logql/filter.h"
 #include "server/http/request.h"
+#include "storage/query/labels.h"
+#include "storage/query/query.h"
 
 namespace lignum::server::http {
 

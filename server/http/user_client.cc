@@ -15,13 +15,11 @@
 #include <variant>
 #include <vector>
 
+#include "net/client/asio_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
-#include "net/client/client_shell.h"
+#include "net/client/tail/event_time_tail.h"
 #include "net/proto/client.pb.h"
-#include "net/query/match_guard.h"
-#include "net/query/matching.h"
-#include "net/reading/event_time_tail.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -29,9 +27,11 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
-#include "server/http/gate.h"
-#include "server/http/query_watch.h"
-#include "server/service/rights.h"
+#include "server/http/authenticator.h"
+#include "server/http/query_watchdog.h"
+#include "server/service/authorization.h"
+#include "storage/query/match_guard.h"
+#include "storage/query/matching.h"
 
 namespace lignum::server::http {
 

@@ -10,18 +10,18 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/asking_client.h"
+#include "net/client/admin/admin_client.h"
+#include "net/client/asio_client.h"
 #include "net/client/call.h"
 #include "net/client/client.h"
-#include "net/client/client_shell.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
-#include "server/http/gate.h"
-#include "server/http/query_watch.h"
+#include "server/http/authenticator.h"
+#include "server/http/query_watchdog.h"
 
 namespace lignum::server::http {
 

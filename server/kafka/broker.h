@@ -11,11 +11,11 @@
 #include <string>
 
 #include "net/client/call.h"
-#include "net/wire/moment.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
-#include "server/group/meta_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/process/access_log.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"

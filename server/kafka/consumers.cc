@@ -24,15 +24,16 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/base/stream_settings.h"
+#include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
-#include "server/consumers/membership.h"
-#include "server/group/data_group.h"
+#include "server/group/data/data_group.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
-#include "server/service/rights.h"
-#include "server/shard/consumer_table.h"
+#include "server/service/authorization.h"
+#include "server/state/shard/consumer_table.h"
 
 namespace lignum::server::kafka {
 

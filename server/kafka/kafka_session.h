@@ -10,13 +10,13 @@
 #include <string_view>
 #include <vector>
 
-#include "net/tls/login.h"
 #include "net/wire/budget.h"
 #include "net/wire/buffers.h"
-#include "net/wire/moment.h"
+#include "net/wire/login.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_account.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/exchange.h"

@@ -14,8 +14,8 @@
 
 #include "net/client/call.h"
 #include "net/proto/client.pb.h"
-#include "net/wire/moment.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/kafka/exchange.h"

@@ -22,7 +22,7 @@
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
-#include "server/service/rights.h"
+#include "server/service/authorization.h"
 
 namespace lignum::server::kafka {
 

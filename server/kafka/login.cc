@@ -6,16 +6,16 @@
 #include <string>
 #include <string_view>
 
-#include "net/tls/login.h"
+#include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
+#include "server/base/stream_settings.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/record_messages.h"
-#include "server/meta/stream_settings.h"
-#include "server/service/rights.h"
+#include "server/service/authorization.h"
 
 namespace lignum::server::kafka {
 

@@ -25,7 +25,7 @@
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/topic_config.h"
-#include "server/shard/producer_table.h"
+#include "server/state/shard/producer_table.h"
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 

@@ -15,11 +15,11 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/group/meta_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
-#include "server/meta/stream_config.h"
+#include "server/state/meta/stream_config.h"
 #include "storage/format/record_batch_reader.h"
 
 namespace lignum::server::kafka {

@@ -1,7 +1,7 @@
 #pragma once
 
 // Topic settings in the Kafka front end: the conversion of requests into changes of a stream, and
-// the limits that a topic places on produced batches. server/meta/stream_config.h defines the
+// the limits that a topic places on produced batches. server/state/meta/stream_config.h defines the
 // settings. Everything here is pure.
 
 #include <vector>
@@ -9,10 +9,10 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/group/meta_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/protocol/topic_messages.h"
-#include "server/meta/stream_config.h"
+#include "server/state/meta/stream_config.h"
 
 namespace lignum::server::kafka {
 

@@ -17,14 +17,14 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/group/meta_group.h"
+#include "server/base/stream_settings.h"
+#include "server/group/meta/meta_group.h"
 #include "server/kafka/exchange.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/topic_messages.h"
 #include "server/kafka/topic_config.h"
-#include "server/meta/stream_config.h"
-#include "server/meta/stream_settings.h"
+#include "server/state/meta/stream_config.h"
 
 namespace lignum::server::kafka {
 

@@ -18,8 +18,8 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/format/checksums.h"
-#include "storage/format/data_layout.h"
-#include "storage/format/file.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
 
 namespace lignum::server {
 

@@ -20,12 +20,12 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/group/group_host.h"
-#include "server/group/meta_group.h"
+#include "server/group/host/group_host.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
 #include "server/peer/address_book.h"
-#include "server/peer/peer_inlet.h"
+#include "server/peer/inbound_session.h"
 #include "server/peer/peer_link.h"
-#include "server/router.h"
 
 namespace lignum::server {
 

@@ -22,12 +22,12 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/base/ports.h"
-#include "server/group/group_host.h"
+#include "server/base/env.h"
+#include "server/group/host/group_host.h"
 #include "server/peer/address_book.h"
-#include "server/peer/clock_watch.h"
+#include "server/peer/clock_offset_monitor.h"
+#include "server/peer/inbound_session.h"
 #include "server/peer/join.h"
-#include "server/peer/peer_inlet.h"
 #include "server/peer/peer_link.h"
 
 namespace lignum::server {

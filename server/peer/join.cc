@@ -14,11 +14,10 @@
 #include <string>
 #include <utility>
 
+#include "net/client/asio_client.h"
 #include "net/client/call.h"
-#include "net/client/client_shell.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
-#include "net/reading/pause.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
@@ -26,8 +25,9 @@
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
-#include "storage/format/data_layout.h"
-#include "storage/format/file.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/io/sleep.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {

@@ -14,8 +14,8 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/group/data_directory.h"
-#include "storage/format/file.h"
+#include "server/group/host/data_directory.h"
+#include "storage/io/file.h"
 
 namespace lignum::server {
 

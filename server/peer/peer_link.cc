@@ -29,12 +29,12 @@
 #include "net/proto/client.pb.h"
 #include "net/rpc/connection.h"
 #include "net/wire/login_slots.h"
-#include "net/wire/moment.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/types.h"
-#include "server/peer/peer_outlet.h"
+#include "server/peer/outbound_session.h"
 
 namespace lignum::server {
 

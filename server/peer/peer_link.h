@@ -24,7 +24,7 @@
 #include "net/wire/session.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/peer/peer_outlet.h"
+#include "server/peer/outbound_session.h"
 
 namespace lignum::server {
 
@@ -147,7 +147,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 class Peers {
  public:
   struct Options {
-    // The hello to a node (peer_inlet.h).
+    // The hello to a node (inbound_session.h).
     std::function<wire::Request(NodeId)> hello;
     // Where a node may be, as host:port, the best place first (address_book.h).
     std::function<std::vector<std::string>(NodeId)> places_of;

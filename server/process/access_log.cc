@@ -12,13 +12,13 @@
 #include <string_view>
 #include <utility>
 
-#include "net/logger/log_text.h"
+#include "net/client/logger/log_formatter.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "server/process/logging.h"
-#include "storage/format/utf8.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::server {
 

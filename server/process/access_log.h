@@ -8,7 +8,7 @@
 #include <string_view>
 #include <utility>
 
-#include "net/tls/login.h"
+#include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "server/access/caller.h"

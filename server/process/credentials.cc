@@ -20,7 +20,6 @@
 #include <vector>
 
 #include "net/proto/cluster.pb.h"
-#include "net/text/quantity_text.h"
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
 #include "net/tls/tls_session.h"
@@ -28,12 +27,13 @@
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
-#include "server/meta/cluster_map.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
-#include "storage/format/data_layout.h"
-#include "storage/format/file.h"
+#include "server/state/meta/cluster_map.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
 #include "storage/node/identity_file.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 

@@ -18,7 +18,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/settings/options.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 
 namespace lignum::server {
 

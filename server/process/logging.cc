@@ -12,14 +12,14 @@
 #include <string_view>
 #include <utility>
 
-#include "net/logger/log_text.h"
-#include "net/logger/outputs.h"
-#include "net/text/quantity_text.h"
+#include "net/client/logger/log_formatter.h"
+#include "net/client/logger/sinks.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "server/settings/options.h"
-#include "storage/format/utf8.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::server {
 

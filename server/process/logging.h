@@ -11,7 +11,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "server/settings/options.h"
 
 namespace lignum::server {

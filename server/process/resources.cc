@@ -24,13 +24,13 @@
 #include <thread>
 #include <utility>
 
-#include "net/text/quantity_text.h"
 #include "net/wire/budget.h"
 #include "net/wire/login_slots.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
-#include "server/shard/consumer_table.h"
+#include "server/state/shard/consumer_table.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 

@@ -27,12 +27,12 @@
 #include <thread>
 #include <utility>
 
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
-#include "server/group/group_host.h"
+#include "server/group/host/group_host.h"
 #include "server/settings/options.h"
-#include "storage/format/data_layout.h"
+#include "storage/io/data_layout.h"
+#include "storage/text/units.h"
 
 namespace lignum::server {
 

@@ -13,7 +13,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
-#include "server/group/group_host.h"
+#include "server/group/host/group_host.h"
 #include "server/settings/options.h"
 
 namespace lignum::server {

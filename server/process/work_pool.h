@@ -31,7 +31,7 @@ inline constexpr int kRequestThreadNice = 5;
 
 // A pool of threads that run pieces of work in the order of submission.
 //
-// The pools behind server/base/ports.h. Owned by App, which stops a pool after the lanes that
+// The pools behind server/base/env.h. Owned by App, which stops a pool after the lanes that
 // submit to it. Any thread may submit.
 class WorkPool {
  public:

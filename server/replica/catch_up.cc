@@ -16,7 +16,7 @@
 #include "raft/entry.h"
 #include "raft/options.h"
 #include "raft/output.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {

@@ -12,7 +12,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/output.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 #include "storage/log/log.h"
 
 namespace lignum::server {

@@ -9,7 +9,7 @@
 
 #include "raft/base/types.h"
 #include "raft/membership.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
 
 namespace lignum::server {
 

@@ -16,8 +16,8 @@
 #include "raft/options.h"
 #include "raft/output.h"
 #include "raft/quorum.h"
-#include "server/base/ports.h"
-#include "server/replica/disk_watch.h"
+#include "server/base/env.h"
+#include "server/replica/disk_watchdog.h"
 
 namespace lignum::server {
 

@@ -9,8 +9,8 @@
 #include "raft/core.h"
 #include "raft/options.h"
 #include "raft/output.h"
-#include "server/base/ports.h"
-#include "server/replica/disk_watch.h"
+#include "server/base/env.h"
+#include "server/replica/disk_watchdog.h"
 
 namespace lignum::server {
 
@@ -89,7 +89,7 @@ class Leadership {
   // The wall clock has stepped by this much against the monotonic one since the last entry.
   void on_clock_step(std::int64_t by_us);
 
-  // ---- A stuck disk (disk_watch.h).
+  // ---- A stuck disk (disk_watchdog.h).
 
   // Called every tick. If the disk is stuck, a leader hands the group over and steps down if nobody
   // takes it. Other replicas do not campaign until the disk works again.

@@ -1,6 +1,7 @@
 #include "server/replica/replica.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -8,6 +9,7 @@
 #include <expected>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <variant>
@@ -21,20 +23,27 @@
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
+#include "raft/config_history.h"
 #include "raft/core.h"
 #include "raft/entry.h"
+#include "raft/membership.h"
 #include "raft/messages.h"
 #include "raft/output.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
+#include "server/base/halted.h"
+#include "server/base/pending_counts.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
 #include "server/replica/catch_up.h"
 #include "server/replica/clocks.h"
-#include "server/replica/disk_watch.h"
+#include "server/replica/disk_space_guard.h"
+#include "server/replica/disk_watchdog.h"
+#include "server/replica/housekeeper.h"
+#include "server/replica/leadership.h"
 #include "server/replica/log_writer.h"
-#include "server/replica/upkeep.h"
-#include "server/snapshot/checkpoints.h"
+#include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/checksums.h"
+#include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 
@@ -401,6 +410,446 @@ void Replica::on_restored() {
   waiters_.passed(applied_.id.index);
   reads_.applied(applied_.id.index);
   upkeep_.checkpoint();
+}
+
+namespace {
+
+// More than any encoded membership takes.
+constexpr std::size_t kMembershipBytes = std::size_t{8} << 10;
+constexpr std::int64_t kLeavePatienceUs = 5'000'000;
+
+}  // namespace
+
+// ---------------------------------------------------------------- start
+
+Replica::Replica(ReplicaParts parts, AppliedMark applied, StateMachine& machine, Ports& ports,
+                 ReplicaOwner& owner)
+    : group_(parts.group),
+      incarnation_(parts.boot.group),
+      tick_us_(parts.tick_us),
+      ports_(ports),
+      owner_(owner),
+      machine_(machine, parts.boot.configs.front()),
+      log_(std::move(parts.log)),
+      core_(parts.raft, std::move(parts.boot)),
+      highest_stamp_(parts.highest_stamp),
+      clock_(std::max(log_->last_append_time(), applied.append_time), highest_stamp_),
+      confirmed_clock_(parts.clock_proof_us, ports_.now()),
+      applied_(applied),
+      writer_({.group = group_,
+               .log = *log_,
+               .ports = ports_,
+               .save_hard_state = std::move(parts.save_hard_state)},
+              *this),
+      catch_up_(ports_, *log_, recent_,
+                [this](const raft::Fetch& fetch, Result<std::vector<Entry>> entries) {
+                  supply(fetch, std::move(entries));
+                }),
+      upkeep_({.group = group_,
+               .ports = ports_,
+               .log = *log_,
+               .machine = machine_,
+               .applied = applied_,
+               .checkpoints = std::move(parts.checkpoints),
+               .pinned = [this] { return sender_.pinned(); },
+               .ended = [this] { on_upkeep_ended(); }}),
+      room_({.group = group_, .ports = ports_, .log = *log_, .upkeep = upkeep_}, *this),
+      leadership_({.group = group_,
+                   .tick_us = tick_us_,
+                   .ports = ports_,
+                   .core = core_,
+                   .disk = parts.disk},
+                  *this),
+      sender_({.group = group_,
+               .incarnation = incarnation_,
+               .ports = ports_,
+               .log = *log_,
+               .checkpoints = upkeep_.checkpoints(),
+               .piece_bytes = parts.snapshot_piece_bytes,
+               .pace = parts.pace,
+               .need_image = [this] { upkeep_.make_image(); },
+               .failed =
+                   [this](const raft::SendSnapshot& request) {
+                     core_.on_snapshot_sent(request, std::nullopt);
+                   },
+               .damaged = [this](const Error& error) { halt_unreadable(error); }}),
+      receiver_({.group = group_,
+                 .incarnation = incarnation_,
+                 .ports = ports_,
+                 .log = *log_,
+                 .checkpoints = upkeep_.checkpoints(),
+                 .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); }}),
+      answers_({.group = group_,
+                .incarnation = incarnation_,
+                .ports = ports_,
+                .log = *log_,
+                .images = upkeep_.checkpoints().images(),
+                .core = core_,
+                .piece_bytes = parts.snapshot_piece_bytes,
+                .confirm =
+                    [this](ReadWaiters::Callback callback) {
+                      confirm_read(ports_.now().monotonic_us + kRepairConfirmUs,
+                                   std::move(callback));
+                    },
+                .damaged = [this](const Error& error) { halt_unreadable(error); },
+                .need_image =
+                    [this](Index least) {
+                      const bool serves = !quiet() && damage_.empty();
+                      if (serves && applied_.id.index >= least) upkeep_.make_image();
+                    }}),
+      scrubber_({.ports = ports_,
+                 .log = *log_,
+                 .pace = parts.scrub,
+                 .damaged = [this](const Error& error) { halt_unreadable(error); }}),
+      mended_(parts.mended) {
+  CHECK(applied_.id.index <= log_->last().index);
+  log_->on_preparation([this] {
+    if (!log_->prepare_error() || !names_lost()) room_.on_preparation();
+  });
+  ports_.on_wake([this, alive = lifetime_.flag()] {
+    if (*alive) on_timer();
+  });
+}
+
+void Replica::start() {
+  started_ = true;
+  note_left_behind();
+  if (alone()) core_.tick();
+  pump();
+}
+
+// ---------------------------------------------------------------- time
+
+void Replica::wake_by(std::int64_t monotonic_us) {
+  if (armed_for_ && *armed_for_ <= monotonic_us) return;
+  armed_for_ = monotonic_us;
+  ports_.wake_at(monotonic_us);
+}
+
+void Replica::count_time() {
+  if (tick_at_ || !ticks()) return;
+  tick_at_ = next_tick(ports_.now().monotonic_us);
+  wake_by(*tick_at_);
+}
+
+void Replica::on_timer() {
+  const Now now = ports_.now();
+  armed_for_.reset();
+  if (names_lost()) return;
+  waiters_.expire(now.monotonic_us);
+  reads_.expire(now.monotonic_us);
+  if (tick_at_ && *tick_at_ <= now.monotonic_us) tick(now.monotonic_us);
+  room_.receive_waiting();
+  if (std::exchange(apply_waits_, false)) schedule_pump();
+  const auto writer_wants = writer_.on_timer(now);
+  if (upkeep_.behind(EntryUse::kTakesSpace) && !stopping_) wake_by(upkeep_.urge());
+  const auto preparation_wants =
+      stopping_ || halted() ? std::nullopt : room_.retry_preparation(now);
+  const auto news_wants = send_news(now);
+  const auto owner_wants = owner_.on_timer(now);
+  const auto successor_wants = leadership_.on_timer(now);
+  for (const auto& deadline :
+       {waiters_.earliest_deadline(), reads_.earliest_deadline(), tick_at_, writer_wants,
+        preparation_wants, news_wants, owner_wants, successor_wants}) {
+    if (deadline) wake_by(*deadline);
+  }
+  if (room_.waiting()) wake_by(now.monotonic_us + LogRoom::kIncomingPollUs);
+}
+
+std::int64_t Replica::next_tick(std::int64_t now) const {
+  // Nodes on one machine have the same clock. They would campaign at the same moment.
+  const std::int64_t phase = core_.self().node.value() * tick_us_ / 3 % tick_us_;
+  return ((now - phase) / tick_us_ + 1) * tick_us_ + phase;
+}
+
+void Replica::tick(std::int64_t now) {
+  tick_at_.reset();
+  if (!ticks()) return;
+  // One, however late the timer was: time in which this process stood still is nobody's fault.
+  tick_at_ = next_tick(now);
+  drain();
+  leadership_.watch_disk();
+  // Whoever was being sent something is no member any more.
+  if (leads_alone()) return sender_.clear();
+  core_.tick();
+  sender_.tick(core_);
+  receiver_.tick(core_.commit());
+  catch_up_.retry();
+  drain();
+  answers_.tick();
+  scrubber_.tick(now);
+  schedule_pump();
+}
+
+Leadership::DiskWork Replica::disk_work() const {
+  return {.flush = writer_.flushing() && !writer_.restoring(),
+          .entries = catch_up_.reading(),
+          .snapshot = sender_.reading(),
+          .snapshot_reads = sender_.reads_done(),
+          .room = room_.missed(),
+          .restore = receiver_.installing() || receiver_.receiving()};
+}
+
+// ---------------------------------------------------------------- members
+
+Result<LogId> Replica::change_membership(std::span<const raft::MemberChange> changes) {
+  if (!admitting()) return std::unexpected(refusal());
+  if (room(kMembershipBytes, EntryUse::kGivesSpaceBack) != storage::Room::kReady) {
+    return fail(Errc::kUnavailable, "the log has no room for a change of members; retry");
+  }
+  auto id = core_.change_membership(changes);
+  if (id) {
+    drain();
+    schedule_pump();
+  }
+  return id;
+}
+
+Result<void> Replica::transfer_leadership(ReplicaId to) {
+  if (!admitting()) return std::unexpected(refusal());
+  TRY(core_.transfer_leadership(to));
+  schedule_pump();
+  return {};
+}
+
+std::optional<NodeId> Replica::other_leader() const {
+  const auto leader = core_.leader();
+  if (!leader || *leader == core_.self()) return std::nullopt;
+  return leader->node;
+}
+
+void Replica::answer_leave(const net::LeaveRequest& request) {
+  const auto answer = [this, request](const Result<void>& current) {
+    const raft::Membership& committed = machine_.config().membership;
+    if (!current || committed.joint() || committed.contains(request.from)) return;
+    if (core_.membership().contains(request.from)) return;
+    ports_.send({.group = group_,
+                 .incarnation = incarnation_,
+                 .body = net::LeaveReply{
+                     .from = core_.self(), .to = request.from, .nonce = request.nonce}});
+  };
+  if (mutant(Mutant::kLeaveNotConfirmed)) return answer({});
+  if (admitting()) confirm_read(ports_.now().monotonic_us + kLeavePatienceUs, answer);
+}
+
+void Replica::unreachable(NodeId node) {
+  if (quiet() || !damage_.empty()) return;
+  for (const ReplicaId& member : core_.membership().members()) {
+    if (member.node == node) core_.on_unreachable(member);
+  }
+  schedule_pump();
+}
+
+void Replica::gone(NodeId node) {
+  if (!quiet() && damage_.empty()) leadership_.on_gone(node);
+}
+
+// ---------------------------------------------------------------- trouble
+
+namespace {
+
+// The nodes that an election needs. Empty unless the group has several voters.
+std::string quorum_text(const raft::Membership& members) {
+  if (members.voters.size() < 2) return {};
+  std::vector<std::uint32_t> nodes;
+  nodes.reserve(members.voters.size());
+  for (const ReplicaId& voter : members.voters) nodes.push_back(voter.node.value());
+  return fmt::format("; an election needs {} of the nodes {}", nodes.size() / 2 + 1,
+                     fmt::join(nodes, ", "));
+}
+
+}  // namespace
+
+Error Replica::refusal() const {
+  if (!damage_.empty()) {
+    return halted_error({.node = core_.self().node,
+                         .group = group_,
+                         .damage = damage_,
+                         .alone = alone(),
+                         .readable = true});
+  }
+  if (stopping_) return {Errc::kShuttingDown, "the node is shutting down"};
+  if (core_.left_behind()) return {Errc::kNotLeader, left_behind_text()};
+  const auto leader = core_.leader();
+  if (!leader) {
+    return {Errc::kNotLeader, fmt::format("group {} has no leader yet{}", group_.value(),
+                                          quorum_text(core_.membership()))};
+  }
+  if (*leader != core_.self()) {
+    return {Errc::kNotLeader,
+            fmt::format("node {} leads group {}", leader->node.value(), group_.value())};
+  }
+  return {Errc::kNotLeader,
+          fmt::format("this node leads group {} and is not ready yet", group_.value())};
+}
+
+std::string Replica::left_behind_text() const {
+  if (!core_.knows_recovery()) {
+    return fmt::format(
+        "group {}: this replica's part of recovery {} from a lost quorum is done, and it has heard "
+        "of "
+        "nobody whose log has that recovery: it takes no part until it does; the recovery may have "
+        "been broken off: docs/operating/lost-quorum.md",
+        group_.value(), core_.recovery());
+  }
+  return fmt::format(
+      "group {} was recovered from a lost quorum (recovery {}) and the log of this "
+      "replica is from before that: it takes no part until the group's leader "
+      "brings it up; where it is no member any more it has to be wiped: "
+      "docs/operating/lost-quorum.md",
+      group_.value(), core_.recovery());
+}
+
+void Replica::note_left_behind() {
+  // (A replica that is new to the group has nothing to be left behind with.)
+  std::optional<bool> now;
+  if (core_.left_behind() && !core_.membership().voters.empty()) now = core_.knows_recovery();
+  const auto told = std::exchange(told_left_behind_, now);
+  if (now && now != told) ports_.report(Severity::kWarn, left_behind_text());
+}
+
+ReplicaStatus Replica::status() const {
+  const auto stall = upkeep_.stall();
+  const auto& trouble = stall ? stall : log_->prepare_error();
+  return {.role = core_.role(),
+          .term = core_.term(),
+          .leader = core_.leader(),
+          .members = core_.membership(),
+          .commit = core_.commit(),
+          .applied = applied_.id.index,
+          .durable = core_.durable(),
+          .log_first = log_->first_index(),
+          .log_last = log_->last().index,
+          .received = receiver_.received(),
+          .usage = log_->usage(),
+          .damage = damage_,
+          .trouble = core_.left_behind()   ? left_behind_text()
+                     : trouble             ? trouble->describe()
+                     : leadership_.stuck() ? leadership_.stuck_text()
+                                           : std::string()};
+}
+
+bool Replica::names_lost() {
+  auto error = log_->sync_error();
+  if (!error) error = upkeep_.checkpoints().images().sync_error();
+  if (!error) return false;
+  ports_.disk_failed(fmt::format("group {}: {}", group_.value(), error->describe()));
+  if (damage_.empty()) on_disk_failed();
+  return true;
+}
+
+void Replica::on_divergence(std::string what) { halt(std::move(what)); }
+
+void Replica::on_disk_failed() { halt("a write or sync of live data failed"); }
+
+void Replica::halt_unreadable(const Error& error) {
+  if (!damage_.empty()) return;
+  log_damaged_ = true;
+  halt(error.message());
+}
+
+void Replica::on_unreadable(const Error& error) {
+  if (names_lost()) return;
+  halt_unreadable(error);
+  // It may have halted before, and waited for the writer.
+  advance_stop();
+}
+
+void Replica::halt(std::string why) {
+  if (!damage_.empty()) return;
+  damage_ = std::move(why);
+  ports_.report(Severity::kError, fmt::format("group {} halts: {}", group_.value(), damage_));
+  core_.on_damaged(applied_.id.index.next());
+  leadership_.forget_disk();
+  room_.drop_waiting();
+  sender_.clear();
+  receiver_.stop();
+  // What was applied is sound where only the log is not: the checkpoint of stop() spares the repair
+  // what lies below it.
+  if (log_damaged_ && !alone()) {
+    upkeep_.stop();
+  } else {
+    upkeep_.halt();
+  }
+  if (std::exchange(admitting_, false)) owner_.on_leadership_lost();
+  waiters_.fail_all();
+  reads_.fail_all(refusal());
+  owner_.on_halted();
+  continue_hand_over();
+  advance_stop();
+}
+
+// ---------------------------------------------------------------- the end
+
+void Replica::stop(Task done) {
+  CHECK(!stopping_);
+  stopping_ = true;
+  stopped_ = std::move(done);
+  if (damage_.empty()) leadership_.begin_hand_over();
+  if (!leadership_.handing_over()) return go_quiet();
+  continue_hand_over();
+  pump();
+}
+
+// The group is given away when another leader is known, and what was asked for here is decided.
+void Replica::continue_hand_over() {
+  if (!leadership_.handing_over()) return;
+  const bool given = other_leader().has_value() && waiters_.empty();
+  if (given || !damage_.empty()) leadership_.end_hand_over();
+  leadership_.continue_hand_over();
+  if (!leadership_.handing_over()) go_quiet();
+}
+
+void Replica::go_quiet() {
+  room_.drop_waiting();
+  sender_.clear();
+  receiver_.stop();
+  upkeep_.stop();
+  pump();
+}
+
+void Replica::on_upkeep_ended() {
+  if (upkeep_.behind(EntryUse::kTakesSpace)) leadership_.on_disk_answer(DiskWait::kRoom);
+  const Index before_first(log_->first_index().value() - 1);
+  if (before_first > core_.base().index && damage_.empty()) {
+    if (const auto base = log_->id_at(before_first)) core_.on_compacted(*base);
+  }
+  if (!names_lost()) writer_.retry();
+  advance_stop();
+}
+
+void Replica::advance_stop() {
+  if (!quiet() || !stopped_ || writer_.flushing() || upkeep_.busy() || pump_posted_) return;
+  const bool sound = damage_.empty();
+  // It waited for the upkeep that was out.
+  if (sound && receiver_.installing()) return;
+  const bool state_sound = sound || (log_damaged_ && !alone() && !receiver_.installing());
+  if (state_sound && !upkeep_.failed() &&
+      applied_.id.index > upkeep_.checkpoints().durable_checkpoint()) {
+    upkeep_.checkpoint();
+    return;
+  }
+  if (sound && writer_.write_marker()) return;
+  waiters_.fail_all();
+  reads_.fail_all(refusal());
+  // The owner may now close, repair or delete the files, so no further checkpoint may start.
+  upkeep_.halt();
+  ports_.post(std::exchange(stopped_, nullptr));
+}
+
+void Replica::retire() {
+  CHECK(!upkeep_.busy());
+  log_.reset();
+  machine_.reset();
+}
+
+OpenWork Replica::open_work() const {
+  const raft::CoreLoad load = core_.load();
+  return {.entries_awaited = waiters_.size(),
+          .reads_unconfirmed = reads_.size() + load.reads,
+          .incoming_bytes = room_.incoming_bytes(),
+          .uncommitted_bytes = load.uncommitted_bytes + room_.unstaged_bytes(),
+          .unanswered_bytes = load.inflight_bytes};
 }
 
 }  // namespace lignum::server

@@ -19,24 +19,24 @@
 #include "raft/membership.h"
 #include "raft/messages.h"
 #include "raft/output.h"
-#include "server/base/ports.h"
+#include "server/base/env.h"
+#include "server/base/pending_counts.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
-#include "server/group/open_work.h"
-#include "server/repair/log_scrubber.h"
-#include "server/repair/repair_answers.h"
 #include "server/replica/catch_up.h"
 #include "server/replica/clocks.h"
-#include "server/replica/disk_watch.h"
+#include "server/replica/disk_space_guard.h"
+#include "server/replica/disk_watchdog.h"
+#include "server/replica/housekeeper.h"
 #include "server/replica/leadership.h"
-#include "server/replica/log_room.h"
 #include "server/replica/log_writer.h"
-#include "server/replica/upkeep.h"
-#include "server/snapshot/checkpoints.h"
-#include "server/snapshot/snapshot_receiver.h"
-#include "server/snapshot/snapshot_sender.h"
+#include "server/replica/repair/log_scrubber.h"
+#include "server/replica/repair/repair_source.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "server/replica/snapshot/snapshot_receiver.h"
+#include "server/replica/snapshot/snapshot_sender.h"
 #include "storage/log/log.h"
-#include "storage/log/log_stage.h"
+#include "storage/log/staged_log.h"
 
 namespace lignum::server {
 
@@ -65,7 +65,7 @@ class ReplicaOwner {
 // What a replica is made of.
 struct ReplicaParts {
   GroupId group;
-  // The result of read_boot() (replica_boot.h).
+  // The result of read_boot() (initial_state.h).
   raft::Boot boot;
   std::unique_ptr<storage::Log> log;
   // Makes a hard state durable. Called from a flush worker.
@@ -119,7 +119,7 @@ struct ReplicaStatus {
 //     flushed ─ on_persisted ─ commit ─ apply ─ waiters
 //
 // This class holds that path (replica.cc), and the replica's life from start to stop or halt
-// (replica_life.cc). Everything else is a part with a header of its own: LogRoom, Leadership,
+// (replica.cc). Everything else is a part with a header of its own: LogRoom, Leadership,
 // Upkeep, SnapshotSender, SnapshotReceiver, RepairAnswers and LogScrubber.
 //
 // An entry is applied and acknowledged only after the flush that contains it has completed. The

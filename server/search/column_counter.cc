@@ -11,14 +11,14 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/client.h"
-#include "net/query/counting.h"
-#include "net/query/query.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/search/sieve.h"
-#include "storage/finder/finder.h"
+#include "server/search/index_filter.h"
 #include "storage/format/level.h"
+#include "storage/query/counting.h"
+#include "storage/query/counts.h"
+#include "storage/query/query.h"
+#include "storage/search/search_index.h"
 
 namespace lignum::server {
 

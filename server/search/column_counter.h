@@ -9,11 +9,11 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/client.h"
-#include "net/query/query.h"
 #include "raft/base/types.h"
 #include "server/search/field_columns.h"
-#include "storage/finder/finder.h"
+#include "storage/query/counts.h"
+#include "storage/query/query.h"
+#include "storage/search/search_index.h"
 
 namespace lignum::server {
 

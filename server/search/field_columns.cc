@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
-#include "net/query/labels.h"
-#include "net/query/matching.h"
-#include "server/search/sieve.h"
-#include "storage/finder/finder.h"
+#include "server/search/index_filter.h"
+#include "storage/query/labels.h"
+#include "storage/query/matching.h"
+#include "storage/search/search_index.h"
 
 namespace lignum::server {
 

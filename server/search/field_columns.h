@@ -1,6 +1,6 @@
 #pragma once
 
-// Finds the column for a name in a query, including the labels of net/query/labels.h.
+// Finds the column for a name in a query, including the labels of storage/query/labels.h.
 
 #include <functional>
 #include <map>
@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "storage/finder/finder.h"
+#include "storage/search/search_index.h"
 
 namespace lignum::server {
 

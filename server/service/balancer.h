@@ -10,9 +10,9 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/types.h"
-#include "server/base/ports.h"
-#include "server/meta/shard_balance.h"
+#include "server/base/env.h"
 #include "server/service/loads.h"
+#include "server/state/meta/shard_balance.h"
 
 namespace lignum::server {
 

@@ -21,8 +21,8 @@
 #include "raft/base/types.h"
 #include "server/access/caller.h"
 #include "server/group/requests.h"
-#include "server/router.h"
-#include "server/service/rights.h"
+#include "server/group/router.h"
+#include "server/service/authorization.h"
 
 namespace lignum::server {
 

@@ -16,16 +16,16 @@
 #include "server/access/access_table.h"
 #include "server/base/waiters.h"
 #include "server/group/group.h"
-#include "server/group/group_seat.h"
-#include "server/group/meta_group.h"
-#include "server/group/placer.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/meta/replica_allocator.h"
 #include "server/group/requests.h"
-#include "server/router.h"
+#include "server/group/router.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/rights.h"
 #include "server/service/services.h"
-#include "storage/format/data_layout.h"
+#include "storage/io/data_layout.h"
 
 namespace lignum::server {
 

@@ -12,21 +12,21 @@
 #include <utility>
 
 #include "net/proto/client.pb.h"
-#include "net/query/query.h"
 #include "net/wire/budget.h"
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
-#include "server/router.h"
+#include "server/group/router.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/forward.h"
 #include "server/service/node.h"
-#include "server/service/rates.h"
-#include "server/service/rights.h"
+#include "server/service/quota.h"
 #include "server/service/search.h"
 #include "server/service/sections.h"
 #include "server/service/services.h"
+#include "storage/query/query.h"
 
 namespace lignum::server {
 

@@ -1,8 +1,8 @@
 #pragma once
 
 // Passes every client request to its service, with a deadline, if its caller has the right to it
-// (rights.h) and is within its rates (rates.h). Runs on the connection's lane; never blocks or
-// throws. An exception from a library becomes kInternal. Services may reply from any lane.
+// (authorization.h) and is within its rates (quota.h). Runs on the connection's lane; never blocks
+// or throws. An exception from a library becomes kInternal. Services may reply from any lane.
 
 #include <cstdint>
 #include <functional>
@@ -14,7 +14,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
-#include "server/router.h"
+#include "server/group/router.h"
 #include "server/service/balancer.h"
 #include "server/service/call.h"
 #include "server/service/node.h"

@@ -10,14 +10,14 @@
 
 #include "net/client/call.h"
 #include "net/routing/routing_table.h"
-#include "net/wire/searches.h"
+#include "net/wire/search_requests.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/rates.h"
+#include "server/service/quota.h"
 
 namespace lignum::server {
 

@@ -21,10 +21,10 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/group/data_group.h"
-#include "server/meta/shard_balance.h"
-#include "server/router.h"
+#include "server/group/data/data_group.h"
+#include "server/group/router.h"
 #include "server/service/dispatch.h"
+#include "server/state/meta/shard_balance.h"
 
 namespace lignum::server {
 

@@ -36,7 +36,7 @@ struct ClusterLoad {
 void measure_cluster(const ServiceContext& context, const std::string& stream,
                      std::function<void(ClusterLoad)> done);
 
-// What the balance counts (server/meta/shard_balance.h).
+// What the balance counts (server/state/meta/shard_balance.h).
 [[nodiscard]] double load_of(const wire::AppendRate& rate);
 
 }  // namespace lignum::server

@@ -12,8 +12,8 @@
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "server/group/router.h"
 #include "server/replica/replica.h"
-#include "server/router.h"
 #include "server/service/call.h"
 
 namespace lignum::server {

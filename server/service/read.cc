@@ -19,13 +19,13 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/group/data_group.h"  // IWYU pragma: keep
+#include "server/group/data/data_group.h"  // IWYU pragma: keep
 #include "server/group/group.h"
 #include "server/group/group_reader.h"
-#include "server/group/meta_group.h"  // IWYU pragma: keep
+#include "server/group/meta/meta_group.h"  // IWYU pragma: keep
 #include "server/group/requests.h"
-#include "server/router.h"
-#include "server/search/judges.h"
+#include "server/group/router.h"
+#include "server/search/collectors.h"
 #include "server/service/call.h"
 #include "server/service/node.h"
 #include "server/service/search.h"

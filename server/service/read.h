@@ -7,7 +7,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/budget.h"
 #include "raft/base/types.h"
-#include "server/group/data_group.h"
+#include "server/group/data/data_group.h"
 #include "server/group/requests.h"
 #include "server/service/call.h"
 

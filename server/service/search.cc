@@ -7,19 +7,19 @@
 #include <optional>
 #include <utility>
 
-#include "net/query/match_guard.h"
-#include "net/query/query.h"
 #include "net/wire/budget.h"
 #include "net/wire/memory_meter.h"
-#include "net/wire/searches.h"
+#include "net/wire/search_requests.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
-#include "server/search/judges.h"
+#include "server/search/collectors.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/service/rates.h"
+#include "server/service/quota.h"
 #include "storage/log/log.h"
+#include "storage/query/match_guard.h"
+#include "storage/query/query.h"
 
 namespace lignum::server {
 

@@ -15,18 +15,18 @@
 #include <string>
 
 #include "net/client/client.h"
-#include "net/query/query.h"
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/entry.h"
-#include "server/group/search_step.h"
-#include "server/search/judges.h"
+#include "server/group/data/search_step.h"
+#include "server/search/collectors.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "storage/finder/finder.h"
 #include "storage/log/log.h"
 #include "storage/log/segment_index.h"
+#include "storage/query/query.h"
+#include "storage/search/search_index.h"
 
 namespace lignum::server {
 

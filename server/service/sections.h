@@ -8,7 +8,7 @@
 
 #include "net/routing/sections.h"
 #include "raft/base/types.h"
-#include "server/router.h"
+#include "server/group/router.h"
 #include "server/service/call.h"
 
 namespace lignum::server {

@@ -12,7 +12,7 @@
 #include "net/wire/budget.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/router.h"
+#include "server/group/router.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/node.h"

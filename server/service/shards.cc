@@ -23,17 +23,17 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/base/waiters.h"
-#include "server/group/data_group.h"
-#include "server/group/meta_group.h"
+#include "server/group/data/data_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
-#include "server/meta/cluster_map.h"
-#include "server/meta/move_book.h"
-#include "server/router.h"
+#include "server/group/router.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/loads.h"
-#include "server/service/rights.h"
 #include "server/service/services.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/move_table.h"
 
 namespace lignum::server {
 

@@ -19,16 +19,16 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/group/data_group.h"
-#include "server/group/meta_group.h"
+#include "server/base/stream_settings.h"
+#include "server/group/data/data_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
-#include "server/meta/stream_config.h"
-#include "server/meta/stream_settings.h"
-#include "server/router.h"
+#include "server/group/router.h"
+#include "server/service/authorization.h"
 #include "server/service/call.h"
-#include "server/service/rights.h"
 #include "server/service/sections.h"
 #include "server/service/services.h"
+#include "server/state/meta/stream_config.h"
 
 namespace lignum::server {
 

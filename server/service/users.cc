@@ -10,20 +10,20 @@
 #include <fmt/format.h>
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/tls/login.h"
+#include "net/wire/login.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
-#include "server/group/meta_group.h"
+#include "server/base/stream_settings.h"
+#include "server/group/meta/meta_group.h"
 #include "server/group/requests.h"
-#include "server/meta/stream_settings.h"
-#include "server/meta/user_book.h"
-#include "server/router.h"
+#include "server/group/router.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/node.h"
 #include "server/service/services.h"
+#include "server/state/meta/user_table.h"
 
 namespace lignum::server {
 

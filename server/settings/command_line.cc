@@ -20,11 +20,11 @@
 #include <utility>
 #include <vector>
 
-#include "net/text/nearest_word.h"
 #include "net/wire/message.h"
 #include "raft/base/error.h"
 #include "server/settings/options.h"
 #include "storage/node/identity_file.h"
+#include "storage/text/spelling.h"
 
 namespace lignum::server {
 

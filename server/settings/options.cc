@@ -20,10 +20,10 @@
 #include <utility>
 #include <vector>
 
-#include "net/backup/store_url.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
-#include "storage/format/utf8.h"
+#include "storage/object/store_url.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::server {
 
@@ -122,7 +122,7 @@ Result<void> check_data(std::string_view text) {
 }
 
 Result<void> check_backup_to(std::string_view text) {
-  if (!text.empty()) TRY(net::check_store_url(std::string(text)));
+  if (!text.empty()) TRY(storage::check_store_url(std::string(text)));
   return {};
 }
 

@@ -77,7 +77,7 @@ struct Options {
 
   // A directory or an S3 URL. Empty: the node makes no backups.
   std::string backup_to;
-  // The file of backup keys (net/backup/key_file.h). Empty: backups are not encrypted.
+  // The file of backup keys (net/client/backup/key_file.h). Empty: backups are not encrypted.
   std::string backup_key_file;
   std::chrono::milliseconds backup_every = std::chrono::days(1);
   // Empty: backups are never deleted.

@@ -14,8 +14,8 @@
 #include "raft/entry.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
-#include "storage/format/file.h"
-#include "storage/log/log_mark.h"
+#include "storage/io/file.h"
+#include "storage/log/log_position.h"
 
 namespace lignum::storage {
 

@@ -20,15 +20,15 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/finder/finder_writer.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
+#include "storage/log/compressed_file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
-#include "storage/log/packed_file.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_preallocator.h"
+#include "storage/search/search_index_writer.h"
 
 namespace lignum::storage {
 

@@ -23,7 +23,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 
 namespace lignum::storage {
 

@@ -20,14 +20,14 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/kept_entries.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_preallocator.h"
+#include "storage/log/sparse_reader.h"
 
 namespace lignum::storage {
 

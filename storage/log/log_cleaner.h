@@ -11,7 +11,7 @@
 #include "storage/log/log.h"
 #include "storage/log/log_reads.h"
 #include "storage/log/segment.h"
-#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_preallocator.h"
 
 namespace lignum::storage {
 

@@ -19,11 +19,11 @@
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/log/kept_entries.h"
 #include "storage/log/log.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
+#include "storage/log/sparse_reader.h"
 
 namespace lignum::storage {
 

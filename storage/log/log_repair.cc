@@ -19,14 +19,14 @@
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
+#include "storage/log/corruption_map.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/log_mark.h"
-#include "storage/log/log_stage.h"
-#include "storage/log/log_survey.h"
+#include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
-#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/log/segmented_log.h"
+#include "storage/log/staged_log.h"
 
 namespace lignum::storage {
 

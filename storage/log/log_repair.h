@@ -24,7 +24,7 @@
 // another member sent (begin_anew). That state contains everything that was committed until then.
 // All entries and holes up to it are added from the beginning. Entries of this log after it are
 // kept if they continue it. One edit of the manifest replaces all segments. The caller holds the
-// state and installs it once the log is complete (storage/node/image_transfer.h).
+// state and installs it once the log is complete (storage/node/snapshot_file_transfer.h).
 //
 // Used while the log is not open; any thread, one call at a time. After an error, begin a new
 // repair: segments that are already replaced stay.
@@ -38,12 +38,12 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
-#include "storage/log/log_mark.h"
-#include "storage/log/log_stage.h"
-#include "storage/log/log_survey.h"
+#include "storage/io/file.h"
+#include "storage/log/corruption_map.h"
+#include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segmented_log.h"
+#include "storage/log/staged_log.h"
 
 namespace lignum::storage {
 

@@ -14,17 +14,17 @@
 #include "raft/base/error.h"
 #include "raft/base/mutant.h"
 #include "raft/base/types.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
-#include "storage/log/log_mark.h"
-#include "storage/log/log_stage.h"
+#include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
 #include "storage/log/segmented_log.h"
+#include "storage/log/staged_log.h"
 
 namespace lignum::storage {
 

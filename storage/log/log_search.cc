@@ -14,15 +14,15 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/finder/finder.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_reads.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
+#include "storage/search/search_index.h"
 
 namespace lignum::storage {
 

@@ -12,10 +12,10 @@
 
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/finder/finder.h"
 #include "storage/log/log.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
+#include "storage/search/search_index.h"
 
 namespace lignum::storage {
 

@@ -20,8 +20,8 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
-#include "storage/log/log_mark.h"
+#include "storage/io/file.h"
+#include "storage/log/log_position.h"
 
 namespace lignum::storage {
 

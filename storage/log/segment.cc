@@ -18,10 +18,10 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
+#include "storage/log/compressed_file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/manifest.h"
-#include "storage/log/packed_file.h"
 #include "storage/log/segment_index.h"
 
 namespace lignum::storage {

@@ -21,7 +21,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_index.h"
 

@@ -4,8 +4,8 @@
 // torn tail from damage (rules B4). Pure.
 //
 // Three parts walk, and differ only in what they do at a bad frame. Recovery stops there
-// (scan_tail), a repair goes on to collect the sound frames (log_survey.h), and `logctl verify`
-// accounts for every byte (storage/scrub).
+// (scan_tail), a repair goes on to collect the sound frames (corruption_map.h), and `logctl verify`
+// accounts for every byte (storage/verify).
 
 #include <cstdint>
 #include <optional>

@@ -12,7 +12,7 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 

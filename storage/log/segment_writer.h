@@ -18,7 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"

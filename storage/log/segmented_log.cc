@@ -21,13 +21,13 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
 
 namespace lignum::storage {

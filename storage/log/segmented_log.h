@@ -7,7 +7,7 @@
 //     <segment id>.find      its finder, if it has one (idle_jobs.h)
 //     manifest.new, other    debris: what a crash left half made; removed at boot
 //
-// The life of a segment. It is *prepared* in the background (segment_preparation.h), so that later
+// The life of a segment. It is *prepared* in the background (segment_preallocator.h), so that later
 // writes only overwrite blocks, which makes their flush two to three times cheaper. The log *rolls*
 // into it: in one flush, in this order, the old segment gets its last frames and its footer and is
 // synced, the manifest is replaced, the new segment gets its header block and first frames and is
@@ -18,8 +18,9 @@
 // Truncation overwrites nothing either: in one flush the manifest cuts the segment in which the log
 // ends from now on, forgets those behind it, and lists a new active one; then their files go.
 //
-// A snapshot replaces the log's end: staged segments (log_stage.h) are written and synced unlisted,
-// then one edit of the manifest lists them and a new active segment in place of what was there.
+// A snapshot replaces the log's end: staged segments (staged_log.h) are written and synced
+// unlisted, then one edit of the manifest lists them and a new active segment in place of what was
+// there.
 //
 // What each crash leaves: a prepared file that the manifest does not list is debris. A listed
 // active segment without a valid header block was rolled into and never flushed. A footer without
@@ -45,17 +46,17 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/log_cleaner.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 #include "storage/log/log_reads.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_index.h"
-#include "storage/log/segment_preparation.h"
+#include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
 
 namespace lignum::storage {

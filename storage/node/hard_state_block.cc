@@ -13,7 +13,7 @@
 #include "raft/hard_state.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 
 namespace lignum::storage {
 

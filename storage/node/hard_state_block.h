@@ -10,7 +10,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 
 namespace lignum::storage {
 

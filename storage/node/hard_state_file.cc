@@ -20,7 +20,7 @@
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/node/hard_state_block.h"
 
 namespace lignum::storage {

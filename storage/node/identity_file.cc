@@ -15,7 +15,7 @@
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 
 namespace lignum::storage {
 

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 
 #define XXH_STATIC_LINKING_ONLY  // defines XXH3_state_t completely
 #include <xxhash.h>

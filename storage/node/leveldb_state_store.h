@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/node/state_store.h"
 
 namespace leveldb {

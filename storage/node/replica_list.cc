@@ -15,8 +15,8 @@
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
-#include "storage/format/data_layout.h"
-#include "storage/format/file.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
 
 namespace lignum::storage {
 

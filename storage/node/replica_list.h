@@ -13,7 +13,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 
 namespace lignum::storage {
 

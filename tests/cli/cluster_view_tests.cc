@@ -1,6 +1,6 @@
 // What `logctl cluster status` makes of the nodes' reports.
 
-#include "net/cluster/cluster_view.h"
+#include "net/client/admin/cluster_view.h"
 
 #include <gtest/gtest.h>
 

@@ -19,13 +19,13 @@
 #include "cli/record_printer.h"
 #include "cli/terminal.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/records/level_words.h"
-#include "net/text/nearest_word.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/parse/level_parser.h"
+#include "storage/text/spelling.h"
 
 namespace lignum::cli {
 namespace {
@@ -291,13 +291,13 @@ TEST(CommandLine, AppendTakesEverything) {
 TEST(CommandLine, AppendDefaultsToLinesOfStandardInput) {
   const auto options = verb_of<AppendOptions>({"append", "app"});
   EXPECT_THAT(options.files, ElementsAre("-"));
-  EXPECT_EQ(options.input.format, intake::InputFormat::kLines);
+  EXPECT_EQ(options.input.format, ingest::InputFormat::kLines);
   EXPECT_EQ(verb_of<AppendOptions>({"append", "app", "--null"}).input.format,
-            intake::InputFormat::kNull);
+            ingest::InputFormat::kNull);
   const auto json =
       verb_of<AppendOptions>({"append", "app", "--json", "--level-field", "sev", "--time-field",
                               "ts", "--message-field", "text", "--key-field", "user"});
-  EXPECT_EQ(json.input.format, intake::InputFormat::kJson);
+  EXPECT_EQ(json.input.format, ingest::InputFormat::kJson);
   EXPECT_EQ(json.input.level_field, "sev");
   EXPECT_EQ(json.input.time_field, "ts");
   EXPECT_EQ(json.input.message_field, "text");
@@ -322,7 +322,7 @@ TEST(CommandLine, AppendRefuses) {
   EXPECT_THAT(refusal_of({"append", "app", "--levels", "loud"}),
               HasSubstr("use pino, python, syslog or otel"));
   EXPECT_EQ(verb_of<AppendOptions>({"append", "app", "--levels", "bunyan"}).input.scale,
-            records::LevelScale::kPino);
+            storage::LevelScale::kPino);
   EXPECT_EQ(verb_of<AppendOptions>({"append", "app", "-l", "3"}).input.level, Level::kError);
   EXPECT_THAT(refusal_of({"append", "app", "--batch", "big"}), HasSubstr("not a size"));
   EXPECT_THAT(refusal_of({"append", "app", "-o", "xml"}), HasSubstr("json"));

@@ -19,7 +19,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/format/utf8.h"
+#include "storage/text/utf8.h"
 #include "tests/cli/fake_client.h"
 
 namespace lignum::cli {

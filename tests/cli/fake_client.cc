@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/client/producer_batch.h"
+#include "net/client/producer/producer_batch.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"

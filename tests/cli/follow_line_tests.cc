@@ -25,11 +25,11 @@
 #include "cli/line_joiner.h"
 #include "cli/record_lines.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
-#include "tests/storage/temporary_directory.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::cli {
 namespace {
@@ -89,7 +89,7 @@ class FollowLines : public testing::Test {
 
   std::string folder_;
   std::string path_;
-  intake::InputOptions input_{.from_file = true};
+  ingest::InputOptions input_{.from_file = true};
   JoinRule rule_{.containers = true};
   std::uint64_t position_ = 0;
   FollowedFile::Clock::time_point now_ = FollowedFile::Clock::now();
@@ -163,7 +163,7 @@ TEST_F(FollowLines, ARestartBetweenTwoPartsLosesAndRepeatsNothing) {
 }
 
 TEST_F(FollowLines, OfDockerMayHaveJsonInside) {
-  input_.format = intake::InputFormat::kJson;
+  input_.format = ingest::InputFormat::kJson;
   rule_.objects = true;
   start();
   write(R"({"log":"{\"msg\":\"no route\",\"order\":42,\"time\":\"2020-01-01T00:00:00Z\"}\n",)"

@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/intake/record_input.h"
-#include "net/records/level_words.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
+#include "storage/parse/level_parser.h"
 
 namespace lignum::cli {
 namespace {
@@ -33,9 +33,9 @@ std::vector<std::string> fields_of(const Record& record) {
 }
 
 // Hands out `text` in pieces of `step` bytes.
-std::vector<std::string> cut(std::string_view text, intake::InputFormat format, std::size_t step) {
+std::vector<std::string> cut(std::string_view text, ingest::InputFormat format, std::size_t step) {
   std::size_t at = 0;
-  intake::ItemReader reader(
+  ingest::ItemReader reader(
       [&](char* buffer, std::size_t bytes) -> Result<std::size_t> {
         const std::size_t count = std::min({bytes, step, text.size() - at});
         std::memcpy(buffer, text.data() + at, count);
@@ -54,27 +54,27 @@ std::vector<std::string> cut(std::string_view text, intake::InputFormat format, 
 
 TEST(ItemReader, CutsWhereverTheReadsEnd) {
   for (const std::size_t step : {1U, 2U, 3U, 7U, 100U}) {
-    EXPECT_THAT(cut("one\n\ntwo\nlast", intake::InputFormat::kLines, step),
+    EXPECT_THAT(cut("one\n\ntwo\nlast", ingest::InputFormat::kLines, step),
                 ElementsAre("one", "", "two", "last"));
-    EXPECT_THAT(cut("one\n", intake::InputFormat::kLines, step), ElementsAre("one"));
+    EXPECT_THAT(cut("one\n", ingest::InputFormat::kLines, step), ElementsAre("one"));
     // Files of Windows.
-    EXPECT_THAT(cut("\xEF\xBB\xBFone\r\n\r\nt\rwo\r\nlast\r", intake::InputFormat::kLines, step),
+    EXPECT_THAT(cut("\xEF\xBB\xBFone\r\n\r\nt\rwo\r\nlast\r", ingest::InputFormat::kLines, step),
                 ElementsAre("one", "", "t\rwo", "last\r"));
-    EXPECT_THAT(cut("", intake::InputFormat::kLines, step), ElementsAre());
-    EXPECT_THAT(cut(std::string_view("a\nb\0c\0", 6), intake::InputFormat::kNull, step),
+    EXPECT_THAT(cut("", ingest::InputFormat::kLines, step), ElementsAre());
+    EXPECT_THAT(cut(std::string_view("a\nb\0c\0", 6), ingest::InputFormat::kNull, step),
                 ElementsAre("a\nb", "c"));
   }
 }
 
 TEST(ItemReader, SkipsAndCountsBlankLinesOfJson) {
   std::string_view text = "{}\n\n \t\r\n[1]\n\n";
-  intake::ItemReader reader(
+  ingest::ItemReader reader(
       [&](char* buffer, std::size_t) -> Result<std::size_t> {
         const std::string_view all = std::exchange(text, "");
         std::memcpy(buffer, all.data(), all.size());
         return all.size();
       },
-      {.format = intake::InputFormat::kJson});
+      {.format = ingest::InputFormat::kJson});
   EXPECT_EQ(reader.next().value()->text, "{}");
   EXPECT_EQ(reader.next().value()->text, "[1]");
   EXPECT_EQ(reader.number(), 4U);
@@ -82,7 +82,7 @@ TEST(ItemReader, SkipsAndCountsBlankLinesOfJson) {
 }
 
 TEST(ItemReader, RefusesAnItemWithoutEndWhereItIsStrict) {
-  intake::ItemReader reader(
+  ingest::ItemReader reader(
       [](char* buffer, std::size_t bytes) -> Result<std::size_t> {
         std::memset(buffer, 'x', bytes);
         return bytes;
@@ -94,26 +94,26 @@ TEST(ItemReader, RefusesAnItemWithoutEndWhereItIsStrict) {
 }
 
 TEST(ItemReader, PassesErrorsOn) {
-  intake::ItemReader reader(
+  ingest::ItemReader reader(
       [](char*, std::size_t) -> Result<std::size_t> { return fail(Errc::kIo, "gone"); }, {});
   EXPECT_EQ(reader.next().error().code(), Errc::kIo);
 }
 
 TEST(ParseRecord, LinesStayAsTheyAreAndShowTheirLevelAndTime) {
   const std::string_view line = "\x1b[1m2023-11-14T22:13:20Z\x1b[0m ERROR it broke";
-  const auto read = intake::parse_record(line, {.level = Level::kInfo});
+  const auto read = ingest::parse_record(line, {.level = Level::kInfo});
   ASSERT_TRUE(read);
   EXPECT_EQ(text_of(read->record.value), line);
   EXPECT_EQ(read->record.level, Level::kError);
   EXPECT_EQ(read->record.time, 1'700'000'000'000);
-  EXPECT_EQ(intake::parse_record("it broke", {.level = Level::kInfo})->record.level, Level::kInfo);
+  EXPECT_EQ(ingest::parse_record("it broke", {.level = Level::kInfo})->record.level, Level::kInfo);
 }
 
 TEST(ParseRecord, RawLinesTakeOnlyWhatWasGiven) {
-  intake::InputOptions options{.raw = true};
+  ingest::InputOptions options{.raw = true};
   options.fields = {{.name = "host", .value = "web1"}};
   options.key = "k";
-  const auto record = intake::parse_record("ERROR: it broke", options);
+  const auto record = ingest::parse_record("ERROR: it broke", options);
   ASSERT_TRUE(record);
   EXPECT_EQ(text_of(record->record.value), "ERROR: it broke");
   EXPECT_EQ(record->record.level, std::nullopt);
@@ -122,9 +122,9 @@ TEST(ParseRecord, RawLinesTakeOnlyWhatWasGiven) {
 }
 
 TEST(ParseRecord, JsonMembersBecomeWhatTheyAre) {
-  intake::InputOptions options{.format = intake::InputFormat::kJson};
+  ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   options.key_field = "user";
-  const auto record = intake::parse_record(
+  const auto record = ingest::parse_record(
       R"({"time":"2023-11-14T22:13:20Z","level":"warn","message":"hot","user":"u1","n":3,)"
       R"("nested":{"a":[1]}})",
       options);
@@ -138,9 +138,9 @@ TEST(ParseRecord, JsonMembersBecomeWhatTheyAre) {
 
 // As numbers of the machine they would lose digits, or become Infinity.
 TEST(ParseRecord, JsonValuesAreKeptAsTheyAreWritten) {
-  intake::InputOptions options{.format = intake::InputFormat::kJson};
+  ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   options.key_field = "price";
-  const auto record = intake::parse_record(
+  const auto record = ingest::parse_record(
       R"( {"price":0.10, "n":123456789012345678901234567890,"big" : 1e400 ,"minus":-0,)"
       R"("nested": {"a": [1.50, 1E+2], "\u0062":"}, \"x\":1"},)"
       R"("on":true,"no":null,"s":"\u0063\n"} )",
@@ -151,21 +151,21 @@ TEST(ParseRecord, JsonValuesAreKeptAsTheyAreWritten) {
               ElementsAre("price=0.10", "n=123456789012345678901234567890", "big=1e400", "minus=-0",
                           R"(nested={"a": [1.50, 1E+2], "\u0062":"}, \"x\":1"})", "on=true",
                           "no=null", "s=c\n"));
-  const auto message = intake::parse_record(R"({"message":2.50})", options);
+  const auto message = ingest::parse_record(R"({"message":2.50})", options);
   ASSERT_TRUE(message);
   EXPECT_EQ(text_of(message->record.value), "2.50");
   options.strict = true;
-  EXPECT_THAT(intake::parse_record(R"({"level":30.0})", options).error().message(),
+  EXPECT_THAT(ingest::parse_record(R"({"level":30.0})", options).error().message(),
               HasSubstr("30.0 is"));
 }
 
 TEST(ParseRecord, JsonFieldNamesAreTheCallersChoice) {
-  intake::InputOptions options{.format = intake::InputFormat::kJson};
+  ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   options.level_field = "severity";
   options.time_field = "ts";
   options.message_field = "text";
-  options.scale = records::LevelScale::kOtel;
-  const auto record = intake::parse_record(
+  options.scale = storage::LevelScale::kOtel;
+  const auto record = ingest::parse_record(
       R"({"ts":1700000000.5,"severity":17,"text":"x","level":"kept"})", options);
   ASSERT_TRUE(record) << record.error().message();
   EXPECT_EQ(record->record.time, 1'700'000'000'500);
@@ -174,26 +174,26 @@ TEST(ParseRecord, JsonFieldNamesAreTheCallersChoice) {
 }
 
 TEST(ParseRecord, JsonWithoutMessageIsItsOwnMessage) {
-  const auto record = intake::parse_record(R"({"a":1})", {.format = intake::InputFormat::kJson});
+  const auto record = ingest::parse_record(R"({"a":1})", {.format = ingest::InputFormat::kJson});
   ASSERT_TRUE(record);
   EXPECT_EQ(text_of(record->record.value), R"({"a":1})");
 }
 
 TEST(ParseRecord, StrictJsonSaysWhatIsWrong) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson, .strict = true};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .strict = true};
   for (const std::string_view line :
        {"", "{", "[1]", "null", R"({"level":"loud"})", R"({"level":25})", R"({"time":"soon"})"}) {
-    const auto record = intake::parse_record(line, options);
+    const auto record = ingest::parse_record(line, options);
     ASSERT_FALSE(record) << line;
     EXPECT_EQ(record.error().code(), Errc::kInvalidArgument);
   }
-  EXPECT_THAT(intake::parse_record(R"({"level":"loud"})", options).error().message(),
+  EXPECT_THAT(ingest::parse_record(R"({"level":"loud"})", options).error().message(),
               HasSubstr("loud"));
 }
 
 // RFC 8259 leaves open what two members of one name mean; keeping one would lose the other.
 TEST(ParseRecord, StrictJsonHasNoNameTwice) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson, .strict = true};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .strict = true};
   for (const auto& [line, name] : std::vector<std::pair<std::string_view, std::string_view>>{
            {R"({"a":1,"a":2})", "'a'"},
            {R"({"a":1,"a":1})", "'a'"},
@@ -202,7 +202,7 @@ TEST(ParseRecord, StrictJsonHasNoNameTwice) {
            {R"({"\"":1,"x":"}","\"":2})", "'\"'"},
            {R"({"":1,"":2})", "''"},
            {R"({"level":"info","level":"warn"})", "'level'"}}) {
-    const auto record = intake::parse_record(line, options);
+    const auto record = ingest::parse_record(line, options);
     ASSERT_FALSE(record) << line;
     EXPECT_EQ(record.error().code(), Errc::kInvalidArgument);
     EXPECT_THAT(record.error().message(), HasSubstr("member " + std::string(name)));
@@ -210,16 +210,16 @@ TEST(ParseRecord, StrictJsonHasNoNameTwice) {
   for (const std::string_view line :
        {R"({"a":{"a":{"a":1}},"b":[{"a":1},{"a":2}],"c":"a"})", R"({"a":"a","b":"\":{","c":"\\"})",
         R"({"a":"b","c":["a","b","a"]})"}) {
-    const auto record = intake::parse_record(line, options);
+    const auto record = ingest::parse_record(line, options);
     EXPECT_TRUE(record) << line << ": " << record.error().message();
   }
 }
 
 TEST(ParseRecord, JsonKeepsMsgBesideAMessage) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   for (const std::string_view line :
        {R"({"msg":"one","message":"two"})", R"({"message":"two","msg":"one"})"}) {
-    const auto record = intake::parse_record(line, options);
+    const auto record = ingest::parse_record(line, options);
     ASSERT_TRUE(record);
     EXPECT_EQ(text_of(record->record.value), "two");
     EXPECT_THAT(fields_of(record->record), ElementsAre("msg=one"));
@@ -228,21 +228,21 @@ TEST(ParseRecord, JsonKeepsMsgBesideAMessage) {
 
 // "5m" in a log line is no point in time; nor does it matter when the line is read.
 TEST(ParseRecord, JsonTimesAreNotRelative) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson, .strict = true};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .strict = true};
   for (const std::string_view text : {"5m", "now", "today", "yesterday", "2026-02-30T00:00:00Z"}) {
-    EXPECT_FALSE(intake::parse_record("{\"time\":\"" + std::string(text) + "\"}", options)) << text;
+    EXPECT_FALSE(ingest::parse_record("{\"time\":\"" + std::string(text) + "\"}", options)) << text;
   }
 }
 
 TEST(ParseRecord, SyslogPriorityIsLevelAndFacility) {
-  const intake::InputOptions options{.syslog = true};
-  const auto record = intake::parse_record("<11>disk is hot", options);
+  const ingest::InputOptions options{.syslog = true};
+  const auto record = ingest::parse_record("<11>disk is hot", options);
   ASSERT_TRUE(record);
   EXPECT_EQ(text_of(record->record.value), "disk is hot");
   EXPECT_EQ(record->record.level, Level::kError);
   EXPECT_THAT(fields_of(record->record), ElementsAre("facility=1"));
   for (const std::string_view line : {"disk", "<192>x", "<>x", "<1", "<-1>x", "<1 >x"}) {
-    EXPECT_FALSE(intake::parse_record(line, options)) << line;
+    EXPECT_FALSE(ingest::parse_record(line, options)) << line;
   }
 }
 

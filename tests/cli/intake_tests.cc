@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/intake/record_intake.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
@@ -43,7 +43,7 @@ std::vector<std::string> fields_of(const Record& record) {
 struct Read {
   std::vector<Record> records;
   std::vector<std::size_t> numbers;
-  intake::ItemReader::LeftOut left_out;
+  ingest::ItemReader::LeftOut left_out;
 
   [[nodiscard]] std::vector<std::string> values() const {
     std::vector<std::string> values;
@@ -53,9 +53,9 @@ struct Read {
 };
 
 // All records of `text`, which is read in pieces of `step` bytes.
-Read read_all(std::string_view text, const intake::InputOptions& options = {},
+Read read_all(std::string_view text, const ingest::InputOptions& options = {},
               std::size_t step = 65536) {
-  intake::ItemReader reader(
+  ingest::ItemReader reader(
       [&](char* buffer, std::size_t bytes) -> Result<std::size_t> {
         const std::size_t count = std::min({bytes, step, text.size()});
         std::memcpy(buffer, text.data(), count);
@@ -63,7 +63,7 @@ Read read_all(std::string_view text, const intake::InputOptions& options = {},
         return count;
       },
       {.format = options.format});
-  intake::RecordIntake intake(options, "w");
+  ingest::RecordIntake intake(options, "w");
   Read read;
   while (true) {
     const auto item = reader.next();
@@ -82,7 +82,7 @@ Read read_all(std::string_view text, const intake::InputOptions& options = {},
 std::string nuls(std::size_t count) { return std::string(count, '\0'); }
 
 TEST(Intake, ALineThatIsNoJsonIsKeptAndSaysWhy) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson, .level = Level::kNotice};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .level = Level::kNotice};
   const Read read = read_all(
       "{\"msg\":\"up\",\"level\":\"warn\"}\npanic: index out of range\n[1]\n{\"a\":\n", options);
   EXPECT_THAT(read.values(), ElementsAre("up", "panic: index out of range", "[1]", "{\"a\":"));
@@ -103,7 +103,7 @@ TEST(Intake, AMissingSyslogPriorityCostsNoLine) {
 }
 
 TEST(Intake, EveryMemberOfOneNameIsKept) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson, .key_field = "req"};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .key_field = "req"};
   const Read read = read_all(R"({"level":"info","msg":"one","req":"a1","msg":"two","req":"a2",)"
                              R"("level":"warn","o":{"x":1,"x":2}})",
                              options);
@@ -115,7 +115,7 @@ TEST(Intake, EveryMemberOfOneNameIsKept) {
 }
 
 TEST(Intake, UnknownLevelsAndTimesBecomeFields) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson, .time_field = "ts"};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson, .time_field = "ts"};
   const Read read = read_all(
       "{\"msg\":\"a\",\"level\":\"success\",\"ts\":\"soon\"}\n"
       "{\"msg\":\"b\",\"level\":{\"no\":1},\"ts\":[2]}\n"
@@ -130,8 +130,8 @@ TEST(Intake, UnknownLevelsAndTimesBecomeFields) {
 }
 
 TEST(Intake, LevelNumbersOfAnUnknownScaleAreReported) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson};
-  intake::RecordIntake intake(options, "w");
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
+  ingest::RecordIntake intake(options, "w");
   const auto taken = intake.take({.text = R"({"msg":"a","level":3})"});
   ASSERT_TRUE(taken);
   EXPECT_EQ(taken->records.front().level, std::nullopt);
@@ -163,7 +163,7 @@ TEST(Intake, EveryPieceOfALineHasItsLevelAndTime) {
 }
 
 TEST(Intake, BytesThatAreNotUtf8StayAsTheyAre) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   const Read read =
       read_all("{\"msg\":\"caf\xe9\",\"level\":\"error\",\"a\":\"\xff\\n\"}\n", options);
   EXPECT_THAT(read.values(), ElementsAre("caf\xe9"));
@@ -172,7 +172,7 @@ TEST(Intake, BytesThatAreNotUtf8StayAsTheyAre) {
 }
 
 TEST(Intake, WhatIsTooDeepOrHasTooManyMembersIsKeptAsText) {
-  const intake::InputOptions options{.format = intake::InputFormat::kJson};
+  const ingest::InputOptions options{.format = ingest::InputFormat::kJson};
   const std::string deep = "{\"a\":" + std::string(1000, '[') + std::string(1000, ']') + "}";
   std::string many = "{\"m0\":0";
   for (int i = 1; i < 2000; ++i) many += ",\"m" + std::to_string(i) + "\":0";
@@ -220,8 +220,8 @@ TEST(Intake, ALineOverTheLimitComesInPartsThatCanBeJoined) {
 
 TEST(Intake, ALineOfAnyLengthIsHeldInPieces) {
   const std::string line(std::size_t{20} << 20, 'x');
-  for (const intake::InputFormat format :
-       {intake::InputFormat::kLines, intake::InputFormat::kJson}) {
+  for (const ingest::InputFormat format :
+       {ingest::InputFormat::kLines, ingest::InputFormat::kJson}) {
     const Read read = read_all(line, {.format = format});
     EXPECT_EQ(join(read.records), line);
   }
@@ -230,7 +230,7 @@ TEST(Intake, ALineOfAnyLengthIsHeldInPieces) {
 TEST(Intake, ALongMessageKeepsItsLevelAndFields) {
   const std::string text(std::size_t{3} << 20, 'x');
   const Read read = read_all(R"({"level":"error","a":"1","msg":")" + text + "\"}",
-                             {.format = intake::InputFormat::kJson});
+                             {.format = ingest::InputFormat::kJson});
   EXPECT_EQ(join(read.records), text);
   for (const Record& part : read.records) {
     EXPECT_EQ(part.level, Level::kError);
@@ -240,7 +240,7 @@ TEST(Intake, ALongMessageKeepsItsLevelAndFields) {
 
 TEST(Intake, FieldsThatAreTooLargeAreKeptAsText) {
   const std::string line = R"({"msg":"m","a":")" + std::string(std::size_t{2} << 20, 'x') + "\"}";
-  EXPECT_EQ(join(read_all(line, {.format = intake::InputFormat::kJson}).records), line);
+  EXPECT_EQ(join(read_all(line, {.format = ingest::InputFormat::kJson}).records), line);
 }
 
 // A file that was truncated while somebody wrote to it begins with them; a crash leaves them
@@ -258,7 +258,7 @@ TEST(Intake, RunsOfNulBytesAreLeftOut) {
   // A few are data.
   EXPECT_THAT(read_all("a" + nuls(3) + "b\n" + nuls(1) + "\n").values(),
               ElementsAre("a" + nuls(3) + "b", nuls(1)));
-  EXPECT_THAT(read_all("x" + nuls(2), {.format = intake::InputFormat::kNull}).values(),
+  EXPECT_THAT(read_all("x" + nuls(2), {.format = ingest::InputFormat::kNull}).values(),
               ElementsAre("x", ""));
 }
 

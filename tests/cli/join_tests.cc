@@ -16,7 +16,7 @@
 
 #include "cli/line_joiner.h"
 #include "cli/record_lines.h"
-#include "net/intake/item_reader.h"
+#include "net/client/ingest/item_reader.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 
@@ -131,7 +131,7 @@ TEST(Join, ARecordEndsAfterAWhile) {
   constexpr auto kSilences = RecordLines::kRecordEndsAfter / JoinedItems::kSilence;
   std::string_view text = "error\n\tat a\n";
   std::int64_t silences = 0;
-  intake::ItemReader items(
+  ingest::ItemReader items(
       [&](char* buffer, std::size_t /*bytes*/) -> Result<std::size_t> {
         if (text.empty() && ++silences <= kSilences) {
           return fail(Errc::kTimeout, "nothing yet");

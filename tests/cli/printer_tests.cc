@@ -12,14 +12,14 @@
 
 #include "cli/record_printer.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/query/condition.h"
-#include "net/text/quantity_text.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 namespace {
@@ -232,12 +232,12 @@ TEST(OutputFormats, AreNamed) {
 
 // What was copied out can be appended again.
 TEST_F(Printer, JsonIsReadBack) {
-  const intake::InputOptions input{.format = intake::InputFormat::kRecords, .level = Level::kInfo};
+  const ingest::InputOptions input{.format = ingest::InputFormat::kRecords, .level = Level::kInfo};
   fields_ = {
       {.name = "a", .value = "1"}, {.name = "a", .value = "\xff"}, {.name = "b", .value = ""}};
   for (const std::string_view value : {"text \"\n", "", "\xff", "\xff\xfe", "\xff\xfe\x01\x02"}) {
     const ReadRecord printed = record(value);
-    const auto read = intake::parse_record(print_record(printed, as(OutputFormat::kJson)), input);
+    const auto read = ingest::parse_record(print_record(printed, as(OutputFormat::kJson)), input);
     ASSERT_TRUE(read) << read.error().message();
     EXPECT_TRUE(std::ranges::equal(read->record.value, printed.value));
     EXPECT_TRUE(std::ranges::equal(*read->record.key, *printed.key));
@@ -253,12 +253,12 @@ TEST_F(Printer, JsonIsReadBack) {
   bare.key.reset();
   bare.level.reset();
   bare.fields = {};
-  const auto read = intake::parse_record(print_record(bare, as(OutputFormat::kJson)), input);
+  const auto read = ingest::parse_record(print_record(bare, as(OutputFormat::kJson)), input);
   ASSERT_TRUE(read) << read.error().message();
   EXPECT_EQ(read->record.key, std::nullopt);
   for (const TimeMs time : {1'700'000'000'000'000, -62'167'219'200'000, 253'402'300'799'999}) {
     bare.event_time = time;
-    const auto timed = intake::parse_record(print_record(bare, as(OutputFormat::kJson)), input);
+    const auto timed = ingest::parse_record(print_record(bare, as(OutputFormat::kJson)), input);
     ASSERT_TRUE(timed) << timed.error().message();
     EXPECT_EQ(timed->record.time, time);
   }
@@ -266,7 +266,7 @@ TEST_F(Printer, JsonIsReadBack) {
 }
 
 TEST(ReadBack, WhatIsNoRecordIsRefusedByName) {
-  const intake::InputOptions input{.format = intake::InputFormat::kRecords};
+  const ingest::InputOptions input{.format = ingest::InputFormat::kRecords};
   for (const auto& [line, complaint] : std::vector<std::pair<std::string_view, std::string_view>>{
            {R"({"message":"x"})", "no member 'message'"},
            {R"({"key":"x"})", "no member 'msg'"},
@@ -279,7 +279,7 @@ TEST(ReadBack, WhatIsNoRecordIsRefusedByName) {
            {R"({"msg":"x","fields":[]})", "'fields' is"},
            {R"({"msg":"x","event_nanos":1000000})", "'event_nanos' is"},
            {R"({"msg":"x","fields":{"a":true}})", "'a' is"}}) {
-    const auto record = intake::parse_record(line, input);
+    const auto record = ingest::parse_record(line, input);
     ASSERT_FALSE(record) << line;
     EXPECT_EQ(record.error().code(), Errc::kInvalidArgument);
     EXPECT_THAT(record.error().message(), HasSubstr(std::string(complaint)));

@@ -9,11 +9,11 @@
 
 #include "cli/exit_code.h"
 #include "cli/terminal.h"
-#include "net/reading/stream_choice.h"
-#include "net/text/quantity_text.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/format/utf8.h"
+#include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::cli {
 namespace {

@@ -29,8 +29,8 @@
 #include "cli/text_file.h"
 #include "cli/verbs.h"
 #include "net/client/client.h"
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -167,7 +167,7 @@ TEST_F(VerbTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
   };
   AppendOptions options;
   options.stream = "app";
-  options.input.format = intake::InputFormat::kJson;
+  options.input.format = ingest::InputFormat::kJson;
   const std::string one = file("{}\n{}\n\n{}\n");
   const std::string two = file("{}\n\n{}\n{}\n");
   options.files = {one, two, one};
@@ -306,7 +306,7 @@ TEST_F(VerbTest, AppendNamesTheLineThatIsWrong) {
   EXPECT_THAT(large.outcome.error().message(), HasSubstr("line 3: the record is too large"));
   EXPECT_THAT(large.err, HasSubstr("2 records appended to app\n"));
   AppendOptions options;
-  options.input.format = intake::InputFormat::kJson;
+  options.input.format = ingest::InputFormat::kJson;
   options.input.strict = true;
   const Run broken = append("{\"message\":\"a\"}\n{\n", options);
   ASSERT_FALSE(broken.outcome);
@@ -321,7 +321,7 @@ TEST_F(VerbTest, AppendSaysHowToGoOnBehindABadLine) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app";
-  options.input.format = intake::InputFormat::kJson;
+  options.input.format = ingest::InputFormat::kJson;
   options.input.strict = true;
   const std::string good = file("{\"message\":\"a\"}\n{\"message\":\"b\"}\n");
   const std::string bad = file("{\"message\":\"c\"}\n{\"x\":1,\"x\":2}\n{\"message\":\"d\"}\n");
@@ -351,7 +351,7 @@ TEST_F(VerbTest, AppendSaysWhatToDoWhereTheFirstItemIsBad) {
               HasSubstr("line 1: no syslog priority <0>..<191> at its start; nothing is appended. "
                         "Correct it and append it again"));
   options.input.syslog = false;
-  options.input.format = intake::InputFormat::kNull;
+  options.input.format = ingest::InputFormat::kNull;
   client_.refusal = [](const Record& record) -> std::optional<Error> {
     if (record.value.empty()) return Error(Errc::kTooLarge, "no");
     return std::nullopt;
@@ -386,7 +386,7 @@ TEST_F(VerbTest, AppendOfOneBatchNamesTheLineToo) {
   AppendOptions options;
   options.stream = "app/0";
   options.expected_offset = 0;
-  options.input.format = intake::InputFormat::kJson;
+  options.input.format = ingest::InputFormat::kJson;
   options.input.strict = true;
   const Run done = append("{\"message\":\"a\"}\n[1]\n", options);
   ASSERT_FALSE(done.outcome);

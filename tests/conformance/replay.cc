@@ -19,10 +19,10 @@
 #include "raft/progress.h"
 #include "tests/conformance/datadriven.h"
 #include "tests/conformance/golden.h"
+#include "tests/support/raft_cluster.h"
 #include "tests/support/raft_host.h"
-#include "tests/support/raft_world.h"
+#include "tests/support/raft_script.h"
 #include "tests/support/replica_log.h"
-#include "tests/support/world_script.h"
 
 namespace lignum::conformance {
 

@@ -12,8 +12,8 @@
 
 #include "tests/conformance/datadriven.h"
 #include "tests/conformance/golden.h"
-#include "tests/support/raft_world.h"
-#include "tests/support/world_script.h"
+#include "tests/support/raft_cluster.h"
+#include "tests/support/raft_script.h"
 
 namespace lignum::conformance {
 

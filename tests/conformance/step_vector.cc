@@ -21,7 +21,7 @@
 #include "raft/output.h"
 #include "tests/conformance/golden.h"
 #include "tests/conformance/replay.h"
-#include "tests/support/letter.h"
+#include "tests/support/in_flight_message.h"
 #include "tests/support/raft_host.h"
 #include "tests/support/replica_log.h"
 

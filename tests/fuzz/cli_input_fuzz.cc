@@ -7,14 +7,14 @@
 #include <cstring>
 #include <string_view>
 
-#include "net/intake/item_reader.h"
-#include "net/intake/record_input.h"
-#include "net/intake/record_intake.h"
-#include "net/text/quantity_text.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_builder.h"
+#include "net/client/ingest/record_parser.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "storage/text/units.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {
@@ -33,11 +33,11 @@ void parse_quantities(std::string_view text) {
   CHECK(again.has_value() && *again == *time);
 }
 
-void parse_records(Bytes bytes, const intake::InputOptions& options) {
-  const bool strict = intake::is_strict(options);
-  intake::RecordIntake intake(options, "fuzz");
+void parse_records(Bytes bytes, const ingest::InputOptions& options) {
+  const bool strict = ingest::is_strict(options);
+  ingest::RecordIntake intake(options, "fuzz");
   std::size_t last = 0;
-  intake::ItemReader reader(
+  ingest::ItemReader reader(
       [&bytes](char* buffer, std::size_t room) -> Result<std::size_t> {
         const std::size_t n = std::min<std::size_t>({room, bytes.size(), 7});
         if (n > 0) std::memcpy(buffer, bytes.data(), n);
@@ -62,7 +62,7 @@ void fuzz_one(Bytes bytes) {
   Input input(bytes);
   const auto kind = input.take<std::uint8_t>() % 10;
   if (kind < 2) return parse_quantities(text_of(input.rest()));
-  parse_records(input.rest(), {.format = static_cast<intake::InputFormat>(kind % 4),
+  parse_records(input.rest(), {.format = static_cast<ingest::InputFormat>(kind % 4),
                                .strict = kind % 3 == 0,
                                .syslog = kind >= 6});
 }

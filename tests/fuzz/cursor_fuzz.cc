@@ -1,6 +1,6 @@
 // Cursors: any text is taken or refused; what was taken prints as a cursor that means the same.
 
-#include "net/client/tail_cursor.h"
+#include "net/client/tail/tail_cursor.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"

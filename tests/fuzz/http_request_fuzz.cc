@@ -9,9 +9,9 @@
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/http/append_records.h"
-#include "server/http/gate.h"
-#include "server/http/read_records.h"
+#include "server/http/api/append_records.h"
+#include "server/http/api/read_records.h"
+#include "server/http/authenticator.h"
 #include "server/http/request.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -11,7 +11,7 @@
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/kafka/wire.h"
+#include "tests/server/kafka/wire.h"
 
 namespace lignum::fuzz {
 

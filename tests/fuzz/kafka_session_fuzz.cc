@@ -12,20 +12,20 @@
 #include <string_view>
 #include <utility>
 
-#include "net/wire/moment.h"
 #include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/group/data_group.h"
+#include "server/group/data/data_group.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "storage/format/record_batch.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/kafka/memory_broker.h"
-#include "tests/kafka/test_client.h"
-#include "tests/kafka/wire.h"
 #include "tests/server/batches.h"
+#include "tests/server/kafka/memory_broker.h"
+#include "tests/server/kafka/test_client.h"
+#include "tests/server/kafka/wire.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server::kafka {

@@ -5,14 +5,14 @@
 #include <string>
 #include <string_view>
 
-#include "net/query/query.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "server/http/formats/logql.h"
-#include "server/http/formats/logql_evaluation.h"
-#include "server/http/formats/logql_metric.h"
-#include "server/http/formats/logql_samples.h"
-#include "server/http/formats/logql_stages.h"
+#include "server/http/loki/logql/evaluation.h"
+#include "server/http/loki/logql/logql.h"
+#include "server/http/loki/logql/metric_expr.h"
+#include "server/http/loki/logql/range_aggregation.h"
+#include "server/http/loki/logql/stages.h"
+#include "storage/query/query.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

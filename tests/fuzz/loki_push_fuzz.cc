@@ -10,13 +10,13 @@
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
-#include "server/http/formats/loki_push.h"
-#include "server/http/formats/sent_record.h"
-#include "server/meta/stream_settings.h"
+#include "server/base/stream_settings.h"
+#include "server/http/loki/push_decoder.h"
+#include "server/http/push_batch.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/http/limited_memory.h"
+#include "tests/server/http/limited_memory.h"
 
 namespace lignum::fuzz {
 

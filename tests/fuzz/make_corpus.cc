@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/sim_disk.h"
+#include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/raft_codec.h"
 #include "net/peer/repair_messages.h"
 #include "net/peer/snapshot_messages.h"
@@ -28,21 +28,21 @@
 #include "raft/entry.h"
 #include "raft/membership.h"
 #include "raft/messages.h"
-#include "server/shard/shard_state.h"
+#include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
-#include "storage/format/file.h"
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/io/file.h"
 #include "storage/log/frame_codec.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment_index.h"
 #include "storage/node/hard_state_block.h"
 #include "storage/node/identity_file.h"
-#include "storage/node/snapshot_image.h"
+#include "storage/node/snapshot_file.h"
 
 namespace lignum::fuzz {
 

@@ -13,8 +13,8 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/access/access_table.h"
-#include "server/meta/meta_state.h"
-#include "server/meta/user_book.h"
+#include "server/state/meta/meta_state.h"
+#include "server/state/meta/user_table.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

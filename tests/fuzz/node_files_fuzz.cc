@@ -9,15 +9,15 @@
 #include <memory>
 #include <string_view>
 
-#include "jepsen/sim/sim_disk.h"
+#include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
-#include "storage/format/file.h"
+#include "storage/io/file.h"
 #include "storage/log/manifest.h"
 #include "storage/node/hard_state_block.h"
 #include "storage/node/identity_file.h"
-#include "storage/node/snapshot_image.h"
+#include "storage/node/snapshot_file.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

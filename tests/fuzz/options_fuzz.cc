@@ -7,11 +7,11 @@
 #include <utility>
 #include <vector>
 
-#include "net/text/quantity_text.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
+#include "storage/text/units.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

@@ -6,10 +6,10 @@
 #include <string_view>
 
 #include "net/client/client.h"
-#include "net/query/query.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "storage/format/level.h"
+#include "storage/query/query.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

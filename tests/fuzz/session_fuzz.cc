@@ -13,9 +13,9 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/budget.h"
 #include "net/wire/message.h"
-#include "net/wire/moment.h"
 #include "net/wire/server_session.h"
 #include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -12,7 +12,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/shard/shard_state.h"
+#include "server/state/shard/shard_state.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace lignum::fuzz {

@@ -1,8 +1,39 @@
 lignum_test(log_check_tests
-  SOURCES agreement_check_tests.cc draft.cc history_text_tests.cc log_check_tests.cc
-          reader_check_tests.cc
-  APART log_check_random_tests.cc spoils.cc
-  LIBRARIES lignum_check LABELS "unit;proof")
-lignum_test(small_scope_tests SOURCES small_scope_tests.cc LIBRARIES lignum_explore LABELS "unit;proof")
-lignum_test(runs_tests SOURCES run_process_tests.cc shrink_tests.cc LIBRARIES lignum_runs LABELS sim)
-lignum_test(live_report_tests SOURCES live_report_tests.cc live_sample.cc LIBRARIES lignum_live_report LABELS unit)
+  SOURCES check/agreement_check_test.cc check/history_builder.cc check/history_text_test.cc
+    check/log_check_test.cc check/reader_check_test.cc
+  APART check/log_check_random_test.cc check/history_mutations.cc
+  LIBRARIES lignum_check
+  LABELS "unit;stress")
+lignum_test(model_checker_tests
+  SOURCES explore/model_checker_test.cc
+  LIBRARIES lignum_explore
+  LABELS "unit;stress")
+lignum_test(seed_runner_tests
+  SOURCES seed_runner_test.cc sim/shrink_test.cc
+  LIBRARIES lignum_runs
+  LABELS sim)
+lignum_test(live_report_tests
+  SOURCES live/report_test.cc live/sample_timeline.cc
+  LIBRARIES lignum_live_report
+  LABELS unit)
+
+lignum_test(sim_unit_tests
+  SOURCES sim/committed_log_test.cc sim/event_queue_test.cc sim/partitions_test.cc
+    sim/record_registry_test.cc sim/sim_network_test.cc sim/tail_order_checker_test.cc
+  LIBRARIES lignum_simulator
+  LABELS unit)
+lignum_test(simulator_tests
+  SOURCES sim/corruption_runs_test.cc sim/simulator_test.cc
+  LIBRARIES lignum_simulator
+  LABELS sim)
+
+# Seeds that failed once.
+add_test(NAME Simulator.Corpus
+  COMMAND jepsen sim --corpus ${CMAKE_CURRENT_SOURCE_DIR}/sim/corpus.txt)
+set_tests_properties(Simulator.Corpus PROPERTIES LABELS sim TIMEOUT 900 COST 300)
+
+# Ctrl-C after what is time enough to start, of what would take days.
+add_test(NAME Simulator.Interrupted
+  COMMAND timeout --signal INT 3 $<TARGET_FILE:jepsen> sim --seeds 1..1000000 --jobs 2)
+set_tests_properties(Simulator.Interrupted PROPERTIES LABELS sim
+  PASS_REGULAR_EXPRESSION "^interrupted, after [0-9]+ seeds, 0 failed")

@@ -1,77 +1,69 @@
 # A cluster in memory, for the tests of the client's cores.
-add_library(lignum_model_cluster STATIC model_cluster.cc sim_world.cc)
+add_library(lignum_model_cluster STATIC model_cluster.cc client_simulation.cc)
 target_link_libraries(lignum_model_cluster PUBLIC
   lignum_flags lignum_client lignum_wire lignum_formats)
 
-lignum_test(producer_tests SOURCES producer_random_tests.cc producer_tests.cc
-  LIBRARIES lignum_model_cluster LABELS unit proof)
+lignum_test(producer_tests SOURCES client/producer_random_test.cc client/producer_test.cc
+  LIBRARIES lignum_model_cluster LABELS unit stress)
 
-lignum_test(tail_tests SOURCES tail_last_tests.cc tail_shard_tests.cc
-  APART tail_tests.cc
-  LIBRARIES lignum_model_cluster LABELS unit proof)
+lignum_test(tail_tests SOURCES client/tail_last_test.cc client/tail_shard_test.cc
+  APART client/tail_test.cc
+  LIBRARIES lignum_model_cluster LABELS unit stress)
 
-lignum_test(client_core_tests SOURCES client_core_tests.cc client_life_tests.cc login_line_tests.cc
-  succession_tests.cc
-  LIBRARIES lignum_model_cluster fmt::fmt LABELS unit)
+lignum_test(client_core_tests
+  SOURCES client/client_core_test.cc client/client_node_change_test.cc
+    client/connection_string_test.cc client/cluster_lineage_test.cc
+  LIBRARIES lignum_model_cluster fmt::fmt
+  LABELS unit)
 
 # The same cluster behind a socket.
 add_library(lignum_model_node STATIC model_node.cc)
 target_link_libraries(lignum_model_node PUBLIC lignum_model_cluster lignum_rpc)
 
-lignum_test(client_tests SOURCES client_access_tests.cc client_tests.cc
+lignum_test(client_tests SOURCES client/client_auth_test.cc client/client_test.cc
   LIBRARIES lignum_model_node LABELS unit threads)
 
-lignum_test(logger_tests SOURCES log_queue_tests.cc log_text_tests.cc logger_tests.cc
-  LIBRARIES lignum_model_node fmt::fmt spdlog::spdlog LABELS unit threads)
+lignum_test(logger_tests
+  SOURCES client/log_queue_test.cc client/log_formatter_test.cc client/logger_test.cc
+  LIBRARIES lignum_model_node fmt::fmt spdlog::spdlog
+  LABELS unit threads)
 
-# Run by hand.
-add_executable(logger_bench logger_bench.cc)
-target_link_libraries(logger_bench PRIVATE lignum_flags lignum_client fmt::fmt)
-
-lignum_test(bundle_tests SOURCES backup_key_tests.cc bundle_tests.cc
+lignum_test(bundle_tests SOURCES client/backup_key_test.cc client/bundle_test.cc
   LIBRARIES lignum_backup lignum_formats fmt::fmt LABELS unit)
 
-lignum_test(message_tests SOURCES message_tests.cc
+lignum_test(message_tests SOURCES wire/message_test.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
-lignum_test(query_tests SOURCES match_guard_tests.cc query_tests.cc
-  LIBRARIES lignum_query lignum_formats LABELS unit)
-lignum_test(tally_tests SOURCES tally_tests.cc
-  LIBRARIES lignum_reading lignum_query fmt::fmt LABELS unit)
+lignum_test(count_table_tests SOURCES client/count_table_test.cc
+  LIBRARIES lignum_tail lignum_query fmt::fmt LABELS unit)
 
-lignum_test(raft_codec_tests SOURCES raft_codec_tests.cc
+lignum_test(raft_codec_tests SOURCES peer/raft_codec_test.cc
   LIBRARIES lignum_peer lignum_peer_schema lignum_formats LABELS unit)
 
-lignum_test(server_session_tests SOURCES budget_tests.cc server_session_tests.cc
+lignum_test(server_session_tests SOURCES wire/budget_test.cc wire/server_session_test.cc
   LIBRARIES lignum_wire lignum_formats LABELS unit)
 
 # Sanitized libraries would need the sanitizer in the stranger's program as well.
 if(NOT LIGNUM_SANITIZE AND NOT LIGNUM_COVERAGE AND NOT LIGNUM_FUZZ)
   add_test(NAME client_install
     COMMAND ${CMAKE_COMMAND} -DBUILD=${PROJECT_BINARY_DIR}
-            -DSOURCE=${CMAKE_CURRENT_SOURCE_DIR}/consumer -DCOMPILER=${CMAKE_CXX_COMPILER}
+            -DSOURCE=${CMAKE_CURRENT_SOURCE_DIR}/client/consumer
+            -DCOMPILER=${CMAKE_CXX_COMPILER}
             -DWORK=${CMAKE_CURRENT_BINARY_DIR}/install_test
-            -P ${CMAKE_CURRENT_SOURCE_DIR}/install_test.cmake)
+            -P ${CMAKE_CURRENT_SOURCE_DIR}/client/install_test.cmake)
   set_tests_properties(client_install PROPERTIES LABELS install TIMEOUT 300)
 endif()
 
-lignum_test(tls_tests SOURCES tls_engine_tests.cc tls_session_tests.cc
+lignum_test(tls_tests SOURCES tls/tls_engine_test.cc tls/tls_session_test.cc
   LIBRARIES lignum_rpc OpenSSL::SSL OpenSSL::Crypto LABELS unit)
 
 add_library(lignum_raw_client STATIC raw_client.cc)
 target_link_libraries(lignum_raw_client PUBLIC lignum_flags lignum_wire)
 
-lignum_test(rpc_server_tests SOURCES lanes_tests.cc rpc_hostile_tests.cc rpc_server_tests.cc
-  turn_scheduler_tests.cc
-  LIBRARIES lignum_raw_client lignum_client lignum_rpc lignum_formats fmt::fmt LABELS unit threads)
+lignum_test(rpc_server_tests
+  SOURCES rpc/reactors_test.cc rpc/hostile_client_test.cc rpc/rpc_server_test.cc
+    rpc/turn_scheduler_test.cc
+  LIBRARIES lignum_raw_client lignum_client lignum_rpc lignum_formats fmt::fmt
+  LABELS unit threads)
 
-# Run by hand.
-add_executable(rpc_bench rpc_bench.cc)
-target_link_libraries(rpc_bench PRIVATE lignum_raw_client lignum_rpc fmt::fmt)
-
-lignum_test(routing_tests SOURCES routing_tests.cc LIBRARIES lignum_routing LABELS unit)
-
-lignum_test(records_tests
-  SOURCES container_line_tests.cc outside_record_tests.cc
-  APART text_line_tests.cc
-  LIBRARIES lignum_records LABELS unit)
+lignum_test(routing_tests SOURCES routing/routing_test.cc LIBRARIES lignum_routing LABELS unit)

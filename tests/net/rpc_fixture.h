@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
-#include "net/rpc/lanes.h"
+#include "net/rpc/reactors.h"
 #include "net/rpc/rpc_server.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"

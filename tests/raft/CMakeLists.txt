@@ -1,15 +1,15 @@
 lignum_test(raft_tests
-  SOURCES cluster_random_tests.cc config_history_tests.cc core_tests.cc last_words_tests.cc log_view_tests.cc
-          model_cluster.cc options_tests.cc priority_tests.cc progress_tests.cc
-          quorum_tests.cc random_tests.cc reconfiguration_tests.cc recovery_tests.cc ring_tests.cc
-          snapshot_transfer_tests.cc
-  APART core_random_tests.cc inflights_tests.cc membership_codec_tests.cc membership_tests.cc
-    progress_random_tests.cc topology_tests.cc write_tracker_tests.cc
-  LIBRARIES lignum_raft LABELS "unit;proof")
+  SOURCES cluster_random_test.cc config_history_test.cc core_test.cc base/fatal_message_test.cc
+    log_view_test.cc model_cluster.cc options_test.cc priority_test.cc progress_test.cc
+    quorum_test.cc base/random_test.cc reconfiguration_test.cc recovery_test.cc ring_buffer_test.cc
+    snapshot_transfer_test.cc
+  APART core_random_test.cc inflights_test.cc membership_codec_test.cc membership_test.cc
+    progress_random_test.cc topology_test.cc write_tracker_test.cc
+  LIBRARIES lignum_raft
+  LABELS "unit;stress")
 
-# A microbenchmark, not a test.
-find_package(benchmark QUIET)
-if(benchmark_FOUND)
-  add_executable(core_bench EXCLUDE_FROM_ALL core_bench.cc)
-  target_link_libraries(core_bench PRIVATE lignum_raft benchmark::benchmark)
-endif()
+lignum_test(script_tests
+  SOURCES script_test.cc
+  LIBRARIES lignum_world LABELS "unit;stress")
+target_compile_definitions(script_tests PRIVATE
+  LIGNUM_SCRIPT_DIR="${CMAKE_CURRENT_SOURCE_DIR}/scripts")

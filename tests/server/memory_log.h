@@ -21,9 +21,9 @@
 #include "raft/entry.h"
 #include "storage/log/frame_codec.h"
 #include "storage/log/log.h"
-#include "storage/log/log_mark.h"
+#include "storage/log/log_position.h"
 #include "storage/log/log_search.h"
-#include "storage/log/log_stage.h"
+#include "storage/log/staged_log.h"
 
 namespace lignum::server::testing {
 

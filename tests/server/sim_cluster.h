@@ -29,11 +29,11 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
-#include "server/group/data_group.h"
-#include "server/group/group_files.h"
-#include "server/group/meta_group.h"
+#include "server/group/data/data_group.h"
+#include "server/group/host/group_files.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
 #include "server/replica/replica.h"
-#include "server/router.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server::testing {

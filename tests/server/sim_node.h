@@ -20,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-#include "jepsen/sim/sim_disk.h"
+#include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/cluster_keys.h"
@@ -28,20 +28,20 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
-#include "server/group/group_host.h"
-#include "server/repair/log_scrubber.h"
+#include "server/group/host/group_host.h"
 #include "server/replica/clocks.h"
+#include "server/replica/repair/log_scrubber.h"
+#include "server/replica/snapshot/snapshot_sender.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "server/snapshot/snapshot_sender.h"
-#include "storage/format/disk_reserve.h"
-#include "storage/format/file.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
+#include "storage/io/disk_reserve.h"
+#include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/node/state_store.h"
-#include "tests/server/manual_world.h"
+#include "tests/server/manual_env.h"
 
 namespace lignum::server::testing {
 
@@ -67,7 +67,7 @@ struct Cell {
   std::uint64_t snapshot_bytes_per_second = TransferPace::kBytesPerSecond;
   std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
   ScrubPace scrub;
-  // Of the disk, for when it is full (storage/format/disk_reserve.h); 0: none.
+  // Of the disk, for when it is full (storage/io/disk_reserve.h); 0: none.
   std::uint64_t reserve_bytes = 0;
   AccessPolicy access;
   // See GroupHostParts.

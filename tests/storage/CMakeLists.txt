@@ -1,30 +1,35 @@
 lignum_test(sim_disk_tests
-  SOURCES disk_reserve_tests.cc sim_disk_tests.cc LIBRARIES lignum_sim LABELS unit)
+  SOURCES io/disk_reserve_test.cc ../jepsen/sim/sim_disk_test.cc LIBRARIES lignum_sim LABELS unit)
 lignum_test(formats_tests
-  SOURCES checksum_tests.cc compression_tests.cc level_tests.cc
-  APART record_batch_tests.cc
+  SOURCES format/checksum_test.cc format/compression_test.cc format/level_test.cc
+  APART format/record_batch_test.cc
   LIBRARIES lignum_formats LABELS unit)
 lignum_test(files_tests
-  SOURCES hard_state_tests.cc image_transfer_tests.cc posix_file_tests.cc replica_list_tests.cc
-          snapshot_image_tests.cc
-  APART identity_tests.cc
-  LIBRARIES lignum_files lignum_sim Threads::Threads LABELS "unit;threads;proof")
+  SOURCES node/hard_state_test.cc node/snapshot_file_transfer_test.cc io/posix_file_test.cc
+    node/replica_list_test.cc node/snapshot_file_test.cc
+  APART node/identity_test.cc
+  LIBRARIES lignum_files lignum_sim Threads::Threads
+  LABELS "unit;threads;stress")
 lignum_test(state_store_tests
-  SOURCES state_store_tests.cc LIBRARIES lignum_files leveldb::leveldb LABELS "unit;proof")
+  SOURCES node/state_store_test.cc LIBRARIES lignum_files leveldb::leveldb LABELS "unit;stress")
 
-# A microbenchmark, not a test.
-find_package(benchmark QUIET)
-if(benchmark_FOUND)
-  add_executable(formats_bench EXCLUDE_FROM_ALL formats_bench.cc)
-  target_link_libraries(formats_bench PRIVATE lignum_formats benchmark::benchmark)
-endif()
 lignum_test(log_tests
-  SOURCES log_crash_tests.cc log_flush_tests.cc log_random_tests.cc
-          log_anew_tests.cc log_files_tests.cc log_read_damage_tests.cc log_repair_tests.cc log_restore_tests.cc segment_preparation_tests.cc segmented_log_tests.cc
-  APART log_damage_tests.cc
-  LIBRARIES lignum_log lignum_sim LABELS "unit;proof")
-lignum_test(packing_tests
-  SOURCES packing_tests.cc LIBRARIES lignum_scrub lignum_sim LABELS "unit;proof")
-lignum_test(scrub_tests
-  SOURCES scrub_tests.cc scrub_damage_tests.cc
-  LIBRARIES lignum_scrub lignum_sim LABELS "unit;proof")
+  SOURCES log/log_crash_test.cc log/log_flush_test.cc log/log_random_test.cc
+    log/log_rebuild_test.cc log/log_files_test.cc log/log_read_corruption_test.cc
+    log/log_repair_test.cc log/log_restore_test.cc log/segment_preallocator_test.cc
+    log/segmented_log_test.cc
+  APART log/log_corruption_test.cc
+  LIBRARIES lignum_log lignum_sim
+  LABELS "unit;stress")
+lignum_test(compressed_segment_tests
+  SOURCES log/compressed_segment_test.cc LIBRARIES lignum_verify lignum_sim LABELS "unit;stress")
+lignum_test(storage_verify_tests
+  SOURCES verify/verify_test.cc verify/verify_corruption_test.cc
+  LIBRARIES lignum_verify lignum_sim LABELS "unit;stress")
+
+lignum_test(query_tests SOURCES query/match_guard_test.cc query/query_test.cc
+  LIBRARIES lignum_query lignum_formats LABELS unit)
+lignum_test(parse_tests
+  SOURCES parse/container_line_test.cc parse/json_record_test.cc
+  APART parse/line_parser_test.cc
+  LIBRARIES lignum_parse LABELS unit)

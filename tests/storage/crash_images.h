@@ -6,7 +6,7 @@
 #include <functional>
 #include <memory>
 
-#include "jepsen/sim/sim_disk.h"
+#include "jepsen/sim/env/sim_disk.h"
 
 namespace lignum {
 

@@ -1,8 +1,8 @@
-# A world of real cores in memory, for the scripts of tests/script and of the oracle.
+# An in-memory cluster of Raft cores, for tests/raft/scripts and the conformance tests.
 lignum_library(lignum_world
-  SOURCES raft_host.cc raft_text.cc raft_world.cc replica_log.cc world_check.cc world_script.cc
+  SOURCES raft_host.cc raft_text.cc raft_cluster.cc replica_log.cc raft_invariants.cc raft_script.cc
   PUBLIC lignum_oracle)
 
 # Every test program has this main function.
 lignum_library(lignum_test_main
-  SOURCES test_main.cc PUBLIC GTest::gmock GTest::gtest PRIVATE lignum_vocabulary)
+  SOURCES test_main.cc PUBLIC GTest::gmock GTest::gtest PRIVATE lignum_base)

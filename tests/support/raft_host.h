@@ -21,7 +21,7 @@
 #include "raft/messages.h"
 #include "raft/options.h"
 #include "raft/output.h"
-#include "tests/support/letter.h"
+#include "tests/support/in_flight_message.h"
 #include "tests/support/replica_log.h"
 
 namespace lignum::world {

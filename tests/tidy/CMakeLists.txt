@@ -1,16 +1,16 @@
 lignum_test(tidy_test
-  SOURCES documents.cc edges.cc sizes.cc sources.cc tree.cc tidy_test.cc
-  APART floors.cc
-  LIBRARIES lignum_vocabulary
+  SOURCES adapters.cc documents.cc sizes.cc sources.cc tree.cc tidy_test.cc
+  APART layers.cc
+  LIBRARIES lignum_base
   LABELS tidy)
 target_compile_definitions(tidy_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
 # Headers without a source of their own compile alone: each becomes one. (The others are proven by
 # their source, which includes them first.) Once is enough.
 set(lone_headers "")
-foreach(floor raft storage net server cli jepsen)
+foreach(layer raft storage net server cli jepsen)
   file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
-    ${PROJECT_SOURCE_DIR}/${floor}/*.h)
+    ${PROJECT_SOURCE_DIR}/${layer}/*.h)
   foreach(header IN LISTS headers)
     string(REGEX REPLACE "\\.h$" ".cc" source ${header})
     if(NOT EXISTS ${PROJECT_SOURCE_DIR}/${source})

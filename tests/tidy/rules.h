@@ -13,14 +13,14 @@ namespace lignum::tidy {
 
 using Findings = std::vector<Finding>;
 
-// Files of at most 500 lines (tests: 800), lines of at most 100 columns, functions of at most 70.
+// Files of at most 1,000 lines, lines of at most 100 columns, functions of at most 70.
 Findings check_sizes(const Tree& tree);
 
-// Each folder includes only what lies below it (docs/ARCHITECTURE.md, floors).
-Findings check_floors(const Tree& tree);
+// Each layer includes only itself and the layers below it (docs/ARCHITECTURE.md, layers).
+Findings check_layers(const Tree& tree);
 
-// Threads, locks, clocks, sleeps and random devices only where the outside world begins.
-Findings check_edges(const Tree& tree);
+// Threads, locks, clocks, sleeps and random devices appear only in adapters.
+Findings check_adapters(const Tree& tree);
 
 // A header has `#pragma once`; a source includes its own header first, which proves that the header
 // compiles alone (headers without a source are compiled by tests/tidy/CMakeLists.txt).

@@ -65,49 +65,55 @@ TEST(Tidy, SizesAreNoticed) {
                 "function of 71 lines");
 }
 
-TEST(Tidy, FloorsOnlyLookDown) { expect_kept(check_floors); }
+TEST(Tidy, LayersIncludeOnlyLowerLayers) { expect_kept(check_layers); }
 
-TEST(Tidy, FloorsThatLookUpAreNoticed) {
-  expect_broken(check_floors, "raft/core.cc", "#include \"storage/log/log.h\"\n",
+TEST(Tidy, ReportsIncludeOfHigherLayer) {
+  expect_broken(check_layers, "raft/core.cc", "#include \"storage/log/log.h\"\n",
                 "raft core must not");
-  expect_broken(check_floors, "raft/core.cc", "#include <boost/asio/post.hpp>\n", "must not");
-  expect_broken(check_floors, "raft/base/types.h", "#include \"raft/core.h\"\n",
-                "vocabulary must not");
-  expect_broken(check_floors, "storage/log/log.h", "#include \"raft/core.h\"\n",
+  expect_broken(check_layers, "raft/core.cc", "#include <boost/asio/post.hpp>\n", "must not");
+  expect_broken(check_layers, "raft/base/types.h", "#include \"raft/core.h\"\n", "base must not");
+  expect_broken(check_layers, "storage/log/log.h", "#include \"raft/core.h\"\n",
                 "storage must not");
-  expect_broken(check_floors, "storage/format/record_batch.cc", "#include \"storage/log/log.h\"\n",
+  expect_broken(check_layers, "storage/format/record_batch.cc", "#include \"storage/log/log.h\"\n",
                 "formats must not");
-  expect_broken(check_floors, "net/client/client.h", "#include \"server/app.h\"\n", "net must not");
-  expect_broken(check_floors, "net/client/client.h", "#include \"storage/log/log.h\"\n",
+  expect_broken(check_layers, "net/client/client.h", "#include \"server/app/app.h\"\n",
                 "net must not");
-  expect_broken(check_floors, "server/replica/replica.cc", "#include <boost/asio/post.hpp>\n",
+  expect_broken(check_layers, "net/client/client.h", "#include \"storage/log/log.h\"\n",
+                "net must not");
+  expect_broken(check_layers, "server/replica/replica.cc", "#include <boost/asio/post.hpp>\n",
                 "server core must not");
-  expect_broken(check_floors, "server/replica/replica.cc",
-                "#include \"storage/node/posix_file.h\"\n", "use its port");
-  expect_broken(check_floors, "cli/main.cc", "#include \"server/app.h\"\n", "cli must not");
+  expect_broken(check_layers, "server/replica/replica.cc", "#include \"storage/io/posix_file.h\"\n",
+                "use its interface");
+  expect_broken(check_layers, "storage/query/query.h", "#include \"net/client/client.h\"\n",
+                "query must not");
+  expect_broken(check_layers, "storage/log/log.h", "#include <boost/json/value.hpp>\n",
+                "storage must not");
+  expect_broken(check_layers, "cli/main.cc", "#include \"server/app/app.h\"\n", "cli must not");
 }
 
-TEST(Tidy, TheOutsideWorldStaysAtTheEdges) { expect_kept(check_edges); }
+TEST(Tidy, OnlyAdaptersAreNondeterministic) { expect_kept(check_adapters); }
 
-TEST(Tidy, TheOutsideWorldInsideIsNoticed) {
-  expect_broken(check_edges, "raft/core.cc", "std::thread t;\n", "a thread");
-  expect_broken(check_edges, "raft/core.cc", "std::mutex m;\n", "a lock");
-  expect_broken(check_edges, "server/app.cc", "std::mutex m;\n", "a lock");
-  expect_broken(check_edges, "server/replica/replica.cc",
+TEST(Tidy, ReportsNondeterminismOutsideAdapters) {
+  expect_broken(check_adapters, "raft/core.cc", "std::thread t;\n", "a thread");
+  expect_broken(check_adapters, "raft/core.cc", "std::mutex m;\n", "a lock");
+  expect_broken(check_adapters, "server/app/app.cc", "std::mutex m;\n", "a lock");
+  expect_broken(check_adapters, "server/replica/replica.cc",
                 "auto t = std::chrono::steady_clock::now();", "a clock");
-  expect_broken(check_edges, "net/client/producer.cc", "#include <boost/asio/post.hpp>\n", "Asio");
-  expect_broken(check_edges, "storage/log/segment.cc", "std::random_device r;\n",
+  expect_broken(check_adapters, "net/client/producer/producer.cc",
+                "#include <boost/asio/post.hpp>\n", "Asio");
+  expect_broken(check_adapters, "storage/log/segment.cc", "std::random_device r;\n",
                 "a random device");
-  expect_broken(check_edges, "tests/raft/some_test.cc", "std::this_thread::sleep_for(1s);\n",
+  expect_broken(check_adapters, "tests/raft/some_test.cc", "std::this_thread::sleep_for(1s);\n",
                 "a sleep");
-  expect_broken(check_edges, "storage/log/segment.cc", "::fdatasync(file);\n", "a system call");
+  expect_broken(check_adapters, "storage/log/segment.cc", "::fdatasync(file);\n", "a system call");
 }
 
-TEST(Tidy, ProseAboutTheOutsideWorldIsNoBreach) {
+TEST(Tidy, IgnoresRestrictedWordsInCommentsAndStrings) {
   Tree tree = repository();
   tree.write("raft/prose.cc", "// std::thread\n/* std::mutex\n */ auto s = \"steady_clock\";\n");
-  EXPECT_TRUE(std::ranges::none_of(
-      check_edges(tree), [](const Finding& finding) { return finding.file == "raft/prose.cc"; }));
+  EXPECT_TRUE(std::ranges::none_of(check_adapters(tree), [](const Finding& finding) {
+    return finding.file == "raft/prose.cc";
+  }));
 }
 
 TEST(Tidy, HeadersComeFirst) { expect_kept(check_headers); }

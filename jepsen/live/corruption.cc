@@ -1,0 +1,151 @@
+#include "jepsen/live/corruption.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <filesystem>
+#include <fstream>
+#include <ios>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+#include "jepsen/live/live_cluster.h"
+#include "jepsen/live/process.h"
+#include "net/client/client.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen::live {
+
+namespace {
+
+namespace fs = std::filesystem;
+using std::chrono::milliseconds;
+
+constexpr milliseconds kWholePatience{5000};
+constexpr milliseconds kWholePause{50};
+constexpr milliseconds kStatTimeout{1000};
+constexpr std::uint64_t kFilesMax = 4;
+// Most of a new segment is empty.
+constexpr int kDraws = 1000;
+
+// In an order that depends on their names only. A node that was just wiped may have none.
+std::vector<fs::path> files_of(const fs::path& data, const std::vector<std::string_view>& folders) {
+  std::vector<fs::path> files;
+  for (const std::string_view folder : folders) {
+    std::error_code missing;
+    for (const auto& entry : fs::recursive_directory_iterator(data / folder, missing)) {
+      if (entry.is_regular_file() && entry.file_size() > 0) files.push_back(entry.path());
+    }
+  }
+  std::ranges::sort(files);
+  return files;
+}
+
+void flip_byte(const fs::path& path, Random& random) {
+  std::fstream file(path, std::ios::binary | std::ios::in | std::ios::out);
+  const std::uint64_t size = fs::file_size(path);
+  for (int i = 0; i < kDraws; ++i) {
+    const auto position = static_cast<std::streamoff>(random.below(size));
+    file.seekg(position);
+    const int byte = file.get();
+    if (byte <= 0 && i + 1 < kDraws) continue;
+    file.seekp(position);
+    file.put(static_cast<char>(byte ^ (1 << random.below(8))));
+    return;
+  }
+}
+
+using LogEnds = std::map<GroupId, Index>;
+
+// Raises the ends to those that the node reports. False if it does not answer, or a group has
+// damage or is still being copied.
+bool raise(const std::string& endpoint, LogEnds& last, LogEnds& committed) {
+  const auto client = Client::connect({.endpoints = {endpoint},
+                                       .insecure = true,
+                                       .name = "damage",
+                                       .connect_timeout = kStatTimeout,
+                                       .request_timeout = kStatTimeout,
+                                       .only_endpoints = true});
+  const auto stat = client ? (*client)->stat() : std::unexpected(client.error());
+  if (!stat) return false;
+  for (const NodeGroupStat& group : stat->groups) {
+    const bool votes = std::ranges::find(group.voters, stat->node) != group.voters.end();
+    if (!group.damage.empty() || !votes) return false;
+    last[group.group] = std::max(last[group.group], group.last);
+    committed[group.group] = std::max(committed[group.group], group.commit);
+  }
+  return true;
+}
+
+}  // namespace
+
+bool Damage::others_whole(std::uint32_t node) const {
+  const auto deadline = std::chrono::steady_clock::now() + kWholePatience;
+  StopSignal never;
+  // Without the node, a group of three commits only what both others have synced.
+  std::optional<LogEnds> wanted;
+  while (std::chrono::steady_clock::now() < deadline) {
+    LogEnds last;
+    LogEnds committed;
+    bool complete = true;
+    const auto endpoints = site_.endpoints();
+    for (std::uint32_t other = 1; other <= site_.size(); ++other) {
+      if (other != node) complete = complete && raise(endpoints[other - 1], last, committed);
+    }
+    if (complete && !wanted) wanted = last;
+    if (complete && std::ranges::all_of(*wanted, [&](const auto& group) {
+          return committed[group.first] >= group.second;
+        })) {
+      return true;
+    }
+    static_cast<void>(never.wait_for(kWholePause));
+  }
+  return false;
+}
+
+std::optional<std::uint32_t> Damage::take(std::uint32_t wanted) {
+  const bool redundant = site_.wait_until_redundant(kWholePatience);
+  if (replaced_ && redundant) damaged_.reset();
+  const std::uint32_t node = damaged_.value_or(wanted);
+  site_.kill({node});
+  if (!(redundant || damaged_) || !others_whole(node)) return std::nullopt;
+  damaged_ = node;
+  replaced_ = false;
+  return node;
+}
+
+std::optional<std::uint32_t> Damage::flip_bytes(std::uint32_t wanted, Random& random) {
+  const auto node = take(wanted);
+  if (!node) return node;
+  const auto files = files_of(site_.node(*node).data(), {"."});
+  for (std::uint64_t i = files.empty() ? 0 : 1 + random.below(kFilesMax); i > 0; --i) {
+    flip_byte(files[random.below(files.size())], random);
+  }
+  return node;
+}
+
+std::optional<std::uint32_t> Damage::lose_file(std::uint32_t wanted, Random& random) {
+  const auto node = take(wanted);
+  if (!node) return node;
+  auto files = files_of(site_.node(*node).data(), {"groups", "images"});
+  // A group that has lost its manifest waits for an operator (docs/log_format.md).
+  std::erase_if(files, [](const fs::path& file) { return file.filename() == "manifest"; });
+  if (!files.empty()) fs::remove(files[random.below(files.size())]);
+  return node;
+}
+
+std::optional<std::uint32_t> Damage::wipe(std::uint32_t wanted) {
+  const auto node = take(wanted);
+  if (!node) return node;
+  fs::remove_all(site_.node(*node).data());
+  replaced_ = true;
+  return node;
+}
+
+}  // namespace lignum::jepsen::live

@@ -1,0 +1,84 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "jepsen/live/devices.h"
+#include "jepsen/live/fault_shim_control.h"
+#include "jepsen/live/node.h"
+#include "jepsen/live/sandbox.h"
+
+namespace lignum::jepsen::live {
+
+// Numbers of nodes, from 1.
+using Nodes = std::set<std::uint32_t>;
+
+// The nodes of a run and everything that faults can touch: their processes, network, disks and
+// clocks.
+//
+// Processes belong to one thread. The network, the disks and the pages may be used by others.
+class Site {
+ public:
+  Site(const Room& room, std::uint32_t nodes);
+
+  // Starts all nodes as one cluster and waits until it can lose one of them.
+  void begin();
+
+  [[nodiscard]] std::uint32_t size() const { return static_cast<std::uint32_t>(places_.size()); }
+  [[nodiscard]] cluster::Node& node(std::uint32_t number) { return *places_.at(number - 1).node; }
+  [[nodiscard]] const cluster::Node& node(std::uint32_t number) const {
+    return *places_.at(number - 1).node;
+  }
+  // Only in a room with namespaces.
+  [[nodiscard]] Network& network() { return *network_; }
+  // Only in a room with disks.
+  [[nodiscard]] Disk& disk(std::uint32_t number) { return *places_.at(number - 1).disk; }
+  [[nodiscard]] FaultPage& page(std::uint32_t number) { return *places_.at(number - 1).page; }
+  [[nodiscard]] std::vector<std::string> endpoints() const;
+
+  // kill -9, at the same moment.
+  void kill(const Nodes& nodes);
+  // SIGTERM.
+  void terminate(std::uint32_t number);
+  // The node may end by itself from now on.
+  void allow_end(std::uint32_t number) { places_.at(number - 1).must_run = false; }
+  // Starts all nodes that do not run, at once. Those that do not serve after a minute are in
+  // troubles().
+  void start();
+  [[nodiscard]] bool failed(std::uint32_t number) const { return places_.at(number - 1).failed; }
+  // Nodes that ended by themselves, or did not start or stop: one text for each.
+  [[nodiscard]] const std::vector<std::string>& troubles() const { return troubles_; }
+  // Waits until the cluster says that it can lose a node without losing a record.
+  [[nodiscard]] bool wait_until_redundant(std::chrono::milliseconds patience);
+
+ private:
+  struct Place {
+    std::unique_ptr<cluster::Node> node;
+    std::unique_ptr<Disk> disk;
+    FaultPage* page = nullptr;
+    // Nobody has stopped it.
+    bool must_run = false;
+    // It did not start, and is not started again.
+    bool failed = false;
+  };
+  [[nodiscard]] Place make_place(std::uint32_t number);
+  // `join`: a member of the cluster, or none for the first node of a new one.
+  [[nodiscard]] std::vector<std::string> flags(std::optional<std::uint32_t> join) const;
+  [[nodiscard]] bool start_one(std::uint32_t number);
+  // Notes a node that has ended by itself.
+  void check_runs(std::uint32_t number);
+  void note_trouble(std::uint32_t number, std::string_view what);
+
+  const Room room_;
+  std::unique_ptr<Network> network_;
+  std::vector<Place> places_;
+  std::vector<std::string> troubles_;
+};
+
+}  // namespace lignum::jepsen::live

@@ -1,0 +1,197 @@
+#include "jepsen/live/live_nemesis.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <cstdio>
+#include <map>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "jepsen/live/fault.h"
+#include "jepsen/live/fault_plan.h"
+#include "jepsen/live/live_cluster.h"
+#include "jepsen/live/process.h"
+#include "jepsen/live/recorder.h"
+#include "jepsen/live/timeline.h"
+#include "net/client/client.h"
+#include "raft/base/check.h"
+#include "raft/base/mutex.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen::live {
+
+namespace {
+
+using std::chrono::milliseconds;
+
+constexpr milliseconds kObserverPause{250};
+constexpr milliseconds kObserverTimeout{250};
+// In seconds.
+constexpr double kStandstill = 1.25;
+
+}  // namespace
+
+Observer::Observer(const std::vector<std::string>& endpoints, const Recorder& recorder)
+    : recorder_(recorder) {
+  for (const std::string& endpoint : endpoints) {
+    auto client = Client::connect({.endpoints = {endpoint},
+                                   .insecure = true,
+                                   .name = "observer",
+                                   .connect_timeout = kObserverTimeout,
+                                   .request_timeout = kObserverTimeout,
+                                   .only_endpoints = true,
+                                   .connect_later = true});
+    CHECK(client.has_value());
+    clients_.push_back(std::move(*client));
+  }
+  thread_ = std::thread(&Observer::observe, this);
+}
+
+Observer::~Observer() {
+  stop_.stop();
+  thread_.join();
+}
+
+bool Observer::pause() {
+  const double from = recorder_.seconds();
+  if (!stop_.wait_for(kObserverPause)) return false;
+  const double to = recorder_.seconds();
+  if (to - from < kStandstill) return true;
+  const MutexLock lock(mutex_);
+  standstills_.push_back({.name = "standstill", .target = "this machine", .from = from, .to = to});
+  return true;
+}
+
+std::vector<FaultSpan> Observer::standstills() const {
+  const MutexLock lock(mutex_);
+  return standstills_;
+}
+
+void Observer::observe() {
+  while (pause()) {
+    for (std::size_t i = 0; i < clients_.size(); ++i) {
+      const auto stat = clients_[i]->stat();
+      if (stat) note(static_cast<std::uint32_t>(i + 1), *stat);
+    }
+  }
+}
+
+void Observer::note(std::uint32_t node, const NodeStat& stat) {
+  const double time = recorder_.seconds();
+  const MutexLock lock(mutex_);
+  for (const NodeGroupStat& group : stat.groups) {
+    if (group.role != "leader") continue;
+    Leader& leader = now_[group.group];
+    if (group.term < leader.term) continue;
+    if (leader.span.node != node) {
+      if (leader.span.node != 0) past_.push_back(leader.span);
+      leader.span = {.group = group.group.value(), .node = node, .from = time};
+    }
+    leader.term = group.term;
+    leader.span.to = time;
+  }
+}
+
+std::uint32_t Observer::busiest() const {
+  const MutexLock lock(mutex_);
+  std::map<std::uint32_t, int> led;
+  for (const auto& [group, leader] : now_) ++led[leader.span.node];
+  const auto most = std::ranges::max_element(led, {}, [](const auto& each) { return each.second; });
+  return most == led.end() ? 1 : most->first;
+}
+
+std::vector<LeaderSpan> Observer::leaders() const {
+  const MutexLock lock(mutex_);
+  std::vector<LeaderSpan> all = past_;
+  for (const auto& [group, leader] : now_) all.push_back(leader.span);
+  return all;
+}
+
+namespace {
+
+std::string name_of(const Nodes& nodes) {
+  return fmt::format("{} {}", nodes.size() == 1 ? "node" : "nodes", fmt::join(nodes, " and "));
+}
+
+void wait_until(const Recorder& recorder, double time) {
+  const double left = time - recorder.seconds();
+  StopSignal never;
+  static_cast<void>(
+      never.wait_for(std::chrono::milliseconds(static_cast<std::int64_t>(left * 1000))));
+}
+
+void tell(const Recorder& recorder, const Nodes& nodes, std::string_view what) {
+  print_progress(recorder.seconds(),
+                 fmt::format("{} {} {}", name_of(nodes), nodes.size() == 1 ? "is" : "are", what));
+}
+
+}  // namespace
+
+void print_progress(double seconds, std::string_view what) {
+  fmt::print("{:7.1f} s  {}\n", seconds, what);
+  std::fflush(stdout);
+}
+
+Nodes Injector::resolve(const std::string& target) const {
+  if (target == "leader") return {observer_.busiest()};
+  Nodes nodes;
+  for (std::uint32_t node = 1; node <= site_.size(); ++node) {
+    const std::string listed = "+" + target + "+";
+    if (target == "all" || listed.contains(fmt::format("+{}+", node))) nodes.insert(node);
+  }
+  return nodes;
+}
+
+void Injector::note(const PlannedFault& fault, const Nodes& nodes, double from) {
+  const MutexLock lock(mutex_);
+  faults_.push_back({.name = std::string(fault.kind->name),
+                     .target = name_of(nodes),
+                     .from = from,
+                     .to = recorder_.seconds()});
+}
+
+void Injector::run_lane(const std::vector<PlannedFault>& lane, double begun) {
+  Random random(seed_, lane.front().kind->name);
+  Scene scene{.site = site_, .damage = damage_, .random = random, .recorder = recorder_};
+  for (const PlannedFault& fault : lane) {
+    wait_until(recorder_, begun + fault.at);
+    const double from = recorder_.seconds();
+    const Nodes nodes = fault.kind->begin(scene, resolve(fault.target));
+    if (nodes.empty()) {
+      print_progress(recorder_.seconds(),
+                     fmt::format("{} is left out: it is not allowed now", fault.kind->name));
+    } else {
+      tell(recorder_, nodes, fault.kind->begins);
+    }
+    wait_until(recorder_, begun + fault.at + fault.length);
+    fault.kind->end(scene, nodes);
+    if (nodes.empty()) continue;
+    tell(recorder_, nodes, fault.kind->ends);
+    note(fault, nodes, from);
+  }
+}
+
+void Injector::inject(const std::vector<PlannedFault>& plan, double seconds) {
+  std::map<FaultKind::Lane, std::vector<PlannedFault>> lanes;
+  for (const PlannedFault& fault : plan) lanes[fault.kind->lane].push_back(fault);
+  const double begun = recorder_.seconds();
+  std::vector<std::thread> threads;
+  threads.reserve(lanes.size());
+  for (const auto& [kind, lane] : lanes) {
+    threads.emplace_back([this, &lane, begun] { run_lane(lane, begun); });
+  }
+  for (std::thread& thread : threads) thread.join();
+  wait_until(recorder_, begun + seconds);
+  site_.start();
+}
+
+}  // namespace lignum::jepsen::live

@@ -1,0 +1,92 @@
+#pragma once
+
+// Watches a real cluster and injects the planned faults into it.
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+#include "jepsen/live/corruption.h"
+#include "jepsen/live/fault.h"
+#include "jepsen/live/fault_plan.h"
+#include "jepsen/live/live_cluster.h"
+#include "jepsen/live/process.h"
+#include "jepsen/live/recorder.h"
+#include "jepsen/live/timeline.h"
+#include "net/client/client.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen::live {
+
+// Asks every node a few times a second which groups it leads. Has a thread of its own; all methods
+// may be called from any thread.
+class Observer {
+ public:
+  Observer(const std::vector<std::string>& endpoints, const Recorder& recorder);
+  Observer(const Observer&) = delete;
+  Observer& operator=(const Observer&) = delete;
+  Observer(Observer&&) = delete;
+  Observer& operator=(Observer&&) = delete;
+  ~Observer();
+
+  // The node, from 1, that leads the most groups.
+  [[nodiscard]] std::uint32_t busiest() const EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<LeaderSpan> leaders() const EXCLUDES(mutex_);
+  // When no process of this machine ran for a second or longer, as in a virtual machine that is
+  // paused. What a run then reports as slow may be nobody's fault.
+  [[nodiscard]] std::vector<FaultSpan> standstills() const EXCLUDES(mutex_);
+
+ private:
+  void observe();
+  // False after stop_.
+  [[nodiscard]] bool pause() EXCLUDES(mutex_);
+  void note(std::uint32_t node, const NodeStat& stat) EXCLUDES(mutex_);
+
+  const Recorder& recorder_;
+  std::vector<std::unique_ptr<Client>> clients_;
+  mutable Mutex mutex_;
+  struct Leader {
+    Term term;
+    LeaderSpan span;
+  };
+  // By group: who leads now.
+  std::map<GroupId, Leader> now_ GUARDED_BY(mutex_);
+  std::vector<LeaderSpan> past_ GUARDED_BY(mutex_);
+  std::vector<FaultSpan> standstills_ GUARDED_BY(mutex_);
+  StopSignal stop_;
+  std::thread thread_;
+};
+
+void print_progress(double seconds, std::string_view what);
+
+// Carries out a plan of faults, with a thread for each lane, and prints what happens.
+class Injector {
+ public:
+  Injector(Site& site, Recorder& recorder, const Observer& observer, std::uint64_t seed)
+      : site_(site), recorder_(recorder), observer_(observer), damage_(site), seed_(seed) {}
+
+  // Returns after `seconds`, when all faults have ended and all nodes run.
+  void inject(const std::vector<PlannedFault>& plan, double seconds);
+  [[nodiscard]] const std::vector<FaultSpan>& faults() const { return faults_; }
+
+ private:
+  void run_lane(const std::vector<PlannedFault>& lane, double begun);
+  [[nodiscard]] Nodes resolve(const std::string& target) const;
+  void note(const PlannedFault& fault, const Nodes& nodes, double from) EXCLUDES(mutex_);
+
+  Site& site_;
+  Recorder& recorder_;
+  const Observer& observer_;
+  Damage damage_;
+  const std::uint64_t seed_;
+  Mutex mutex_;
+  std::vector<FaultSpan> faults_;
+};
+
+}  // namespace lignum::jepsen::live

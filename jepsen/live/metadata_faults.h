@@ -1,0 +1,23 @@
+#pragma once
+
+#include "jepsen/live/fault.h"
+#include "jepsen/live/live_cluster.h"
+
+namespace lignum::jepsen::live {
+
+// Changes by an operator, as faults: each pair is the begin and end of a FaultKind.
+
+// Creates a stream beside the audited one, appends to it, trims it and changes its retention. Later
+// it must still exist, and is deleted.
+Nodes change_streams(Scene& scene, const Nodes& nodes);
+void delete_streams(Scene& scene, const Nodes& nodes);
+
+// Moves the replicas of a node to others, and lets it have replicas again.
+Nodes drain(Scene& scene, const Nodes& nodes);
+void undrain(Scene& scene, const Nodes& nodes);
+
+// Moves a shard of each stream to another group. A shard that has too many sections to move again
+// loses the older half of its records by a trim.
+Nodes move_shards(Scene& scene, const Nodes& nodes);
+
+}  // namespace lignum::jepsen::live

@@ -1,0 +1,126 @@
+#include "jepsen/live/sandbox.h"
+
+#include <fcntl.h>
+#include <linux/prctl.h>
+#include <linux/stat.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdlib.h>  // setenv
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/types.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <functional>
+#include <optional>
+
+#include <fmt/format.h>
+#include "jepsen/live/process.h"
+#include "raft/base/check.h"
+
+namespace lignum::jepsen::live {
+
+namespace {
+
+constexpr int kRunCrashed = 5;
+constexpr int kInterrupted = 130;
+constexpr int kOwnNamespaces = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET;
+// Only the mount namespace of the room sees what is mounted there.
+constexpr const char* kMountPoint = "/run";
+
+// Neither mounts of one's own nor `ip netns` work where "/" is not a mount point.
+bool in_chroot() {
+  struct statx root{};
+  CHECK(::statx(AT_FDCWD, "/", 0, 0, &root) == 0);
+  return (root.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0 &&
+         (root.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0;
+}
+
+// Of this process, whose children are in the new PID namespace. It does nothing but wait.
+Room::Kind leave_namespaces() {
+  if (in_chroot()) return Room::Kind::kPlain;
+  const uid_t user = ::geteuid();
+  const gid_t group = ::getegid();
+  if (::unshare(kOwnNamespaces) == 0) return Room::Kind::kRoot;
+  if (::unshare(kOwnNamespaces | CLONE_NEWUSER) != 0) return Room::Kind::kPlain;
+  cluster::write_file("/proc/self/setgroups", "deny");
+  cluster::write_file("/proc/self/uid_map", fmt::format("0 {} 1", user));
+  cluster::write_file("/proc/self/gid_map", fmt::format("0 {} 1", group));
+  return Room::Kind::kUser;
+}
+
+// Ends the process group of the run. In a PID namespace everything else ends with its init.
+void end_all(int /*signal*/) {
+  ::kill(0, SIGKILL);
+  ::_exit(kRunCrashed);
+}
+
+void mount_folder() {
+  CHECK(::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0);
+  CHECK(::mount("lignum", kMountPoint, "tmpfs", 0, nullptr) == 0);
+}
+
+// In the child. Never returns.
+[[noreturn]] void live(const Room& room, const std::function<int(const Room&)>& run) {
+  // Ctrl-C in a terminal reaches a whole process group; logd must not take it for its own.
+  ::setsid();
+  ::signal(SIGTERM, end_all);
+  ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+  sigset_t none{};
+  ::sigprocmask(SIG_SETMASK, &none, nullptr);
+  if (room.kind != Room::Kind::kPlain) mount_folder();
+  // Temporary files of the run, also of programs that it starts.
+  ::setenv("TMPDIR", room.folder.c_str(), 1);
+  const int code = run(room);
+  std::fflush(stdout);
+  ::_exit(code);
+}
+
+int wait_for(pid_t child, const sigset_t& signals) {
+  while (true) {
+    const int signal = ::sigwaitinfo(&signals, nullptr);
+    if (signal > 0 && signal != SIGCHLD) {
+      ::kill(child, SIGTERM);
+      ::waitpid(child, nullptr, 0);
+      return kInterrupted;
+    }
+    int status = 0;
+    if (::waitpid(child, &status, WNOHANG) != child) continue;
+    if (WIFEXITED(status)) return WEXITSTATUS(status);
+    fmt::print(stderr, "jepsen live: the run itself crashed with signal {}\n", WTERMSIG(status));
+    return kRunCrashed;
+  }
+}
+
+}  // namespace
+
+bool Room::disks() const { return kind == Kind::kRoot && ::access("/dev/loop-control", W_OK) == 0; }
+
+int run_in_room(const std::function<int(const Room&)>& run) {
+  sigset_t signals{};
+  ::sigemptyset(&signals);
+  for (const int signal : {SIGCHLD, SIGINT, SIGTERM, SIGHUP}) ::sigaddset(&signals, signal);
+  ::sigprocmask(SIG_BLOCK, &signals, nullptr);
+  const Room::Kind kind = leave_namespaces();
+  std::optional<cluster::TemporaryDirectory> folder;
+  if (kind == Room::Kind::kPlain) folder.emplace();
+  std::fflush(stdout);
+  const pid_t child = ::fork();
+  CHECK(child >= 0);
+  if (child == 0)
+    live({.kind = kind,
+          .folder = folder ? folder->path() : kMountPoint,
+          .disk_folder = std::filesystem::temp_directory_path()},
+         run);
+  const int code = wait_for(child, signals);
+  ::kill(-child, SIGKILL);
+  return code;
+}
+
+}  // namespace lignum::jepsen::live

@@ -1,0 +1,318 @@
+#include "jepsen/seed_runner.h"
+
+#include <fmt/format.h>
+#include <malloc.h>
+#include <poll.h>
+#include <sys/poll.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <cstdio>
+#include <cstdlib>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "jepsen/seed_report.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/run.h"
+#include "jepsen/sim/run_plan.h"
+#include "jepsen/sim/shrink.h"
+#include "jepsen/sim/workload/workload.h"
+#include "jepsen/single_run.h"
+#include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/mutant_list.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+// A node lost its power or its process, or was cut off from others.
+bool shaken(const std::map<std::string_view, std::uint64_t>& faults) {
+  constexpr std::array<std::string_view, 5> kKinds = {
+      "power cut", "power fails everywhere", "process killed", "partition", "leader deposed"};
+  return std::ranges::any_of(kKinds, [&](std::string_view kind) { return faults.contains(kind); });
+}
+
+// Of the processes that have ended.
+double processor_seconds() {
+  rusage usage{};
+  CHECK(::getrusage(RUSAGE_CHILDREN, &usage) == 0);
+  const auto seconds = [](const auto& time) {
+    return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
+  };
+  return seconds(usage.ru_utime) + seconds(usage.ru_stime);
+}
+
+// Smaller pieces of memory lie in the heap; so much of that a worker keeps where it is free.
+constexpr int kMappedBytesMin = 32 << 20;
+constexpr int kKeptBytes = 256 << 20;
+// How often the time is looked at.
+constexpr int kLookEveryMs = 100;
+
+// What a worker says before each run; then comes the report's line.
+constexpr std::string_view kBegin = "begin ";
+
+struct Worker {
+  RunProcess process;
+  // Position in the list of the next seed to begin; then every `jobs`-th.
+  std::size_t next = 0;
+  std::optional<std::uint64_t> running{};
+};
+
+class Farm {
+ public:
+  Farm(const std::vector<std::uint64_t>& seeds, const FarmOptions& options)
+      : seeds_(seeds),
+        options_(options),
+        jobs_(std::max<unsigned>(options.jobs, 1)),
+        hashes_(seeds.size()) {}
+
+  FarmReport run() {
+    for (std::size_t slot = 0; slot < jobs_; ++slot) start(slot);
+    while (!workers_.empty()) turn();
+    if (progress_) fmt::print(stderr, "\r{:70}\r", "");
+    report_.seconds = seconds();
+    report_.processor_seconds = processor_seconds() - used_before_;
+    report_.jobs = jobs_;
+    for (const std::uint64_t hash : hashes_) {
+      report_.hash = (report_.hash ^ hash) * 0x9FB21C651E98DF25ULL;
+    }
+    std::ranges::sort(report_.failed, {}, &FailedSeed::seed);
+    return std::move(report_);
+  }
+
+ private:
+  void start(std::size_t next) {
+    if (next >= seeds_.size()) return;
+    workers_.push_back(
+        {.process = RunProcess([this, next](int pipe) { work(next, pipe); }), .next = next});
+  }
+
+  void work(std::size_t next, int pipe) const {
+    // What one run gives back serves the next: to the kernel it would go page by page. An allocator
+    // that does not know these limits has its own.
+    (void)::mallopt(M_MMAP_THRESHOLD, kMappedBytesMin);
+    (void)::mallopt(M_TRIM_THRESHOLD, kKeptBytes);
+#ifdef LIGNUM_MUTANTS
+    selected_mutant() = options_.mutant;
+#endif
+    for (; next < seeds_.size(); next += jobs_) {
+      send_line(pipe, fmt::format("{}{}", kBegin, seeds_[next]));
+      send_line(pipe, report_line(run_plan(draw_plan(seeds_[next]), nullptr)));
+    }
+  }
+
+  void turn() {
+    std::vector<pollfd> files;
+    files.reserve(workers_.size());
+    for (const Worker& worker : workers_) {
+      files.push_back({.fd = worker.process.pipe(), .events = POLLIN});
+    }
+    CHECK(::poll(files.data(), files.size(), kLookEveryMs) >= 0 || errno == EINTR);
+    report_.interrupted = options_.interrupted != nullptr && *options_.interrupted;
+    const bool late = options_.seconds_max > 0 && seconds() > options_.seconds_max;
+    if (!stopping_ && (late || report_.interrupted)) stop_workers();
+    for (std::size_t i = files.size(); i-- > 0;) {
+      if (files[i].revents != 0) read(i);
+    }
+    if (progress_) {
+      fmt::print(stderr, "\r{} of {} seeds, {} failed, {} s simulated ", report_.seeds,
+                 seeds_.size(), report_.failed.size(), report_.simulated / net::kSecond);
+    }
+  }
+
+  void read(std::size_t index) {
+    Worker& worker = workers_[index];
+    const auto lines = worker.process.read();
+    if (!lines) return end(index);
+    for (const std::string& line : *lines) take(worker, line);
+  }
+
+  void take(Worker& worker, const std::string& line) {
+    if (line.starts_with(kBegin)) {
+      worker.running = std::strtoull(line.c_str() + kBegin.size(), nullptr, 10);
+      return;
+    }
+    const RunReport report = parse_report(line);
+    worker.running.reset();
+    hashes_[worker.next] = report.trace_hash;
+    worker.next += jobs_;
+    add(report);
+  }
+
+  void add(const RunReport& run) {
+    ++report_.seeds;
+    report_.simulated += run.simulated;
+    report_.steps += run.steps;
+    WorkloadCounts& sum = report_.counts;
+    sum.acked += run.counts.acked;
+    sum.requests += run.counts.requests;
+    sum.records += run.counts.records;
+    sum.unknown += run.counts.unknown;
+    sum.failed += run.counts.failed;
+    sum.mismatches += run.counts.mismatches;
+    sum.reads += run.counts.reads;
+    sum.tailed += run.counts.tailed;
+    sum.killed += run.counts.killed;
+    if (shaken(run.faults)) {
+      ++report_.shaken_seeds;
+      report_.requests_in_shaken += run.counts.requests;
+    }
+    report_.snapshots += run.snapshots;
+    for (const auto& [kind, count] : run.faults) report_.faults[kind] += count;
+    for (const auto& [point, count] : run.rare) report_.rare[point] += count;
+    if (run.verdict != Verdict::kClean) {
+      fail({.seed = run.seed, .verdict = run.verdict, .what = run.what});
+    }
+  }
+
+  void fail(FailedSeed failed) {
+    if (!options_.quiet) {
+      fmt::print("seed {}: {}: {}\n", failed.seed, verdict_name(failed.verdict), failed.what);
+      std::fflush(stdout);
+    }
+    const bool last = options_.last && options_.last(failed);
+    report_.failed.push_back(std::move(failed));
+    if (last) stop_workers();
+  }
+
+  void stop_workers() {
+    stopping_ = true;
+    for (const Worker& worker : workers_) worker.process.stop();
+  }
+
+  [[nodiscard]] double seconds() const {
+    return std::chrono::duration<double>(std::chrono::steady_clock::now() - begun_).count();
+  }
+
+  void end(std::size_t index) {
+    Worker worker = std::move(workers_[index]);
+    workers_.erase(workers_.begin() + static_cast<std::ptrdiff_t>(index));
+    std::string death = worker.process.wait();
+    // Who is stopped while he dies of something else has failed all the same.
+    if (!worker.running || (stopping_ && !worker.process.left_last_words())) return;
+    ++report_.seeds;
+    fail({.seed = *worker.running, .verdict = Verdict::kCrash, .what = std::move(death)});
+    if (!stopping_) start(worker.next + jobs_);
+  }
+
+  const std::vector<std::uint64_t>& seeds_;
+  const FarmOptions options_;
+  const unsigned jobs_;
+  const std::chrono::steady_clock::time_point begun_ = std::chrono::steady_clock::now();
+  const double used_before_ = processor_seconds();
+  bool stopping_ = false;
+  std::vector<std::uint64_t> hashes_;
+  std::vector<Worker> workers_;
+  FarmReport report_;
+  const bool progress_ = ::isatty(STDERR_FILENO) == 1;
+};
+
+}  // namespace
+
+FarmReport run_seeds(const std::vector<std::uint64_t>& seeds, const FarmOptions& options) {
+  return Farm(seeds, options).run();
+}
+
+namespace {
+
+constexpr std::size_t kKillerColumns = 60;
+constexpr std::size_t kOtherColumns = 150;
+
+std::string expected_of(const MutantLine& line) {
+  std::string all;
+  for (const std::string_view killer : line.killers) {
+    if (killer.empty()) break;
+    all += all.empty() ? "" : "; ";
+    all += killer;
+  }
+  return all;
+}
+
+// What failed for a reason that the list does not name shows nothing, but is worth a look.
+struct Hunt {
+  FarmReport report;
+  const FailedSeed* shown = nullptr;
+  const FailedSeed* other = nullptr;
+  std::size_t others = 0;
+};
+
+void print_row(const MutantLine& line, const Hunt& hunt) {
+  fmt::print("{:<33} {:>7} {:>6.1f} {:>8}  {:<{}}  {}\n", line.name, hunt.report.seeds,
+             hunt.report.seconds, hunt.shown == nullptr ? "" : std::to_string(hunt.shown->seed),
+             hunt.shown == nullptr ? "SURVIVES" : noticed_by(line, *hunt.shown), kKillerColumns,
+             expected_of(line));
+  if (hunt.other != nullptr) {
+    std::string reason = reason_of(hunt.other->what);
+    reason.resize(std::min(reason.size(), kOtherColumns));
+    fmt::print("  {} seeds failed otherwise: seed {}: {}: {}\n", hunt.others, hunt.other->seed,
+               verdict_name(hunt.other->verdict), reason);
+  }
+  std::fflush(stdout);
+}
+
+int tell_interruption(std::size_t shown) {
+  fmt::print("interrupted: {} of {} bugs shown until then\n", shown, kMutantList.size());
+  return kInterrupted;
+}
+
+}  // namespace
+
+std::string_view noticed_by(const MutantLine& line, const FailedSeed& failed) {
+  const std::string reason = reason_of(failed.what);
+  for (const std::string_view killer : line.killers) {
+    if (!killer.empty() && reason.contains(killer)) return killer;
+  }
+  return {};
+}
+
+int hunt_mutants(const std::vector<std::uint64_t>& seeds, const FarmOptions& options) {
+  std::size_t shown = 0;
+  std::size_t used = 0;
+  fmt::print("{:<33} {:>7} {:>6} {:>8}  {:<{}}  {}\n", "bug", "seeds", "s", "at seed", "noticed by",
+             kKillerColumns, "expected: one of");
+  for (const MutantLine& line : kMutantList) {
+    const auto shows = [&line](const FailedSeed& failed) {
+      return !noticed_by(line, failed).empty();
+    };
+    FarmOptions one = options;
+    one.mutant = line.mutant;
+    one.last = shows;
+    one.quiet = true;
+    Hunt hunt{.report = run_seeds(seeds, one)};
+    if (hunt.report.interrupted) return tell_interruption(shown);
+    for (const FailedSeed& failed : hunt.report.failed) {
+      const FailedSeed*& first = shows(failed) ? hunt.shown : hunt.other;
+      if (first == nullptr) first = &failed;
+      if (!shows(failed)) ++hunt.others;
+    }
+    print_row(line, hunt);
+    if (hunt.shown != nullptr) {
+      ++shown;
+      used = std::max(used, static_cast<std::size_t>(hunt.report.seeds));
+    }
+  }
+  const std::vector<std::uint64_t> same(seeds.begin(),
+                                        seeds.begin() + static_cast<std::ptrdiff_t>(used));
+  FarmOptions clean = options;
+  clean.seconds_max = 0;
+  const FarmReport control = run_seeds(same, clean);
+  if (control.interrupted) return tell_interruption(shown);
+  const std::size_t survived = kMutantList.size() - shown;
+  fmt::print("{} of {} bugs shown, {} survive; without a bug {} of {} seeds fail\n", shown,
+             kMutantList.size(), survived, control.failed.size(), control.seeds);
+  return static_cast<int>(survived > 0 ? Verdict::kSafety : control.worst());
+}
+
+}  // namespace lignum::jepsen

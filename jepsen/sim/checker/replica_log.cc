@@ -1,0 +1,160 @@
+#include "jepsen/sim/checker/replica_log.h"
+
+#include <fmt/format.h>
+
+#include <cstddef>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/workload/record_registry.h"
+#include "raft/base/buggify.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/hard_state.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/host/group_files.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/log/log.h"
+#include "storage/log/segmented_log.h"
+#include "storage/node/hard_state_file.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::jepsen {
+
+bool CommittedLog::note(LogId entry, Term by) {
+  const auto [known, first] =
+      entries_.try_emplace(entry.index, Entry{.term = entry.term, .by = by});
+  return first || known->second.term == entry.term;
+}
+
+std::optional<Term> CommittedLog::term_at(Index index) const {
+  const auto known = entries_.find(index);
+  return known == entries_.end() ? std::nullopt : std::optional(known->second.term);
+}
+
+bool CommittedLog::had(LogId entry, Term term) const {
+  const auto known = entries_.find(entry.index);
+  return known != entries_.end() && known->second.term == entry.term && known->second.by <= term;
+}
+
+bool CommittedLog::excludes(LogId entry) const {
+  const auto after = entries_.upper_bound(entry.index);
+  if (after == entries_.begin()) return false;
+  // Of all known entries up to there, this one has the highest term.
+  const auto& [index, known] = *std::prev(after);
+  return index == entry.index ? known.term != entry.term : known.term > entry.term;
+}
+
+namespace {
+
+// Appends the entry's values from `next` on, and moves it.
+Result<void> take_entry(const Entry& entry, const ShardExtent& extent, Offset& next,
+                        std::vector<Value>& values) {
+  TRY_ASSIGN(reader, BatchReader::open(entry.payload.bytes()));
+  while (true) {
+    TRY_ASSIGN(record, reader.next());
+    if (record == nullptr) return {};
+    if (record->offset < next) continue;
+    if (record->offset != next) {
+      return fail(
+          Errc::kCorrupt,
+          fmt::format("shard {}/{}: offset {} follows where {} should", extent.shard.stream.value(),
+                      extent.shard.shard.value(), record->offset.value(), next.value()));
+    }
+    values.push_back(record->value ? value_of(*record->value) : Value::unreadable());
+    next = next.next();
+  }
+}
+
+// A group's log, and the directories that it lies in.
+struct OfflineLog {
+  std::unique_ptr<storage::Directory> groups;
+  std::unique_ptr<storage::Directory> directory;
+  std::unique_ptr<storage::SegmentedLog> log;
+};
+
+Result<OfflineLog> open_offline(SimDisk& disk, const server::SegmentStoreOptions& limits,
+                                GroupId group) {
+  const auto root = disk.root();
+  TRY_ASSIGN(identity, storage::load_identity(*root));
+  if (!identity) return fail(Errc::kCorrupt, "the node has lost its identity");
+  TRY_ASSIGN(groups, root->open_directory(storage::kGroupsDirectoryName));
+  TRY_ASSIGN(directory, groups->open_directory(server::group_directory_name(group)));
+  const auto incarnation = storage::group_incarnation(identity->cluster, group);
+  TRY_ASSIGN(opened, storage::SegmentedLog::open(*directory,
+                                                 {.group = group,
+                                                  .incarnation = incarnation,
+                                                  .node = identity->incarnation,
+                                                  .background = [](auto, auto) {},
+                                                  .segment_bytes_min = limits.segment_bytes_min,
+                                                  .segment_bytes_max = limits.segment_bytes_max}));
+  return OfflineLog{
+      .groups = std::move(groups), .directory = std::move(directory), .log = std::move(opened.log)};
+}
+
+}  // namespace
+
+Result<LogId> durable_id_at(SimDisk& disk, const server::SegmentStoreOptions& limits, GroupId group,
+                            Index index) {
+  const WithoutBuggify plain;
+  TRY_ASSIGN(opened, open_offline(disk, limits, group));
+  const auto id = opened.log->id_at(index);
+  if (!id) {
+    return fail(Errc::kNotFound,
+                fmt::format("no entry {} in {} to {}", index.value(),
+                            opened.log->first_index().value(), opened.log->last().index.value()));
+  }
+  return *id;
+}
+
+bool durably_holds(SimDisk& disk, const server::SegmentStoreOptions& limits, GroupId group,
+                   LogId id) {
+  const WithoutBuggify plain;
+  const auto opened = open_offline(disk, limits, group);
+  if (!opened) return false;
+  return opened->log->first_index() > id.index || opened->log->id_at(id.index) == id;
+}
+
+Result<raft::HardState> durable_hard_state(SimDisk& disk, GroupId group) {
+  const WithoutBuggify plain;
+  const auto root = disk.root();
+  TRY_ASSIGN(loaded, storage::HardStateFile::peek(*root, group));
+  return loaded.state.value_or(raft::HardState{});
+}
+
+Result<std::vector<Value>> read_replica_shard(SimDisk& disk,
+                                              const server::SegmentStoreOptions& limits,
+                                              const ShardExtent& extent) {
+  const WithoutBuggify plain;
+  TRY_ASSIGN(opened, open_offline(disk, limits, extent.group));
+  std::vector<Value> values;
+  Offset next = extent.start;
+  while (next < extent.next) {
+    const auto plan = opened.log->read_shard(
+        extent.shard, {.from = next, .below = extent.next, .bytes_max = std::size_t{1} << 20});
+    TRY_ASSIGN(entries, plan->run());
+    const Offset before = next;
+    for (const Entry& entry : entries) TRY(take_entry(entry, extent, next, values));
+    if (next == before) break;
+  }
+  // The last batch may reach beyond what was asked for only where the log does.
+  if (next != extent.next) {
+    return fail(Errc::kCorrupt,
+                fmt::format("shard {}/{}: the log on disk ends at offset {}, {} were applied",
+                            extent.shard.stream.value(), extent.shard.shard.value(), next.value(),
+                            extent.next.value()));
+  }
+  return values;
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,72 @@
+#pragma once
+
+// Logs as the checks see them: what was committed, and what a replica holds.
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/env/sim_disk.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/hard_state.h"
+#include "server/group/host/group_files.h"
+
+namespace lignum::jepsen {
+
+// The entries that a group has committed, as far as the checks have seen replicas apply them.
+// Owned by SafetyChecks.
+class CommittedLog {
+ public:
+  // Notes an entry that a replica applied while it was in the term `by`. Returns false if another
+  // entry is known at its index; term_at() then says which.
+  [[nodiscard]] bool note(LogId entry, Term by);
+  [[nodiscard]] std::optional<Term> term_at(Index index) const;
+  // The last known entry; index 0 if there is none.
+  [[nodiscard]] Index last() const { return entries_.empty() ? Index() : entries_.rbegin()->first; }
+
+  // True if `entry` was committed when a replica was in `term`, or earlier.
+  [[nodiscard]] bool had(LogId entry, Term term) const;
+  // True if `entry` is not committed and never will be: another entry is at its index, or an entry
+  // of a later term is before it. Terms never fall along a log.
+  [[nodiscard]] bool excludes(LogId entry) const;
+
+ private:
+  struct Entry {
+    Term term;
+    // The term of the first replica that applied it. It was committed in this term or earlier.
+    Term by;
+  };
+  // Lacks those that no replica was seen to apply.
+  std::map<Index, Entry> entries_;
+};
+
+// The part of a shard that a replica had applied.
+struct ShardExtent {
+  GroupId group;
+  ShardKey shard;
+  Offset start;
+  Offset next;
+};
+
+// Returns the entry at `index` of the group's log on this disk, opened as at a start. kNotFound if
+// the log ends before it or begins after it.
+[[nodiscard]] Result<LogId> durable_id_at(SimDisk& disk, const server::SegmentStoreOptions& limits,
+                                          GroupId group, Index index);
+// True if the replica's log contains `id` or has cleaned all entries up to it. Only committed
+// entries are cleaned.
+[[nodiscard]] bool durably_holds(SimDisk& disk, const server::SegmentStoreOptions& limits,
+                                 GroupId group, LogId id);
+// Returns term and vote of the group on this disk.
+[[nodiscard]] Result<raft::HardState> durable_hard_state(SimDisk& disk, GroupId group);
+
+// Opens the group's log on this disk, as at a start, and reads the shard's records from its start
+// on. Fails with kCorrupt if offsets are missing or a batch cannot be parsed, and with the errors
+// of the log.
+[[nodiscard]] Result<std::vector<Value>> read_replica_shard(
+    SimDisk& disk, const server::SegmentStoreOptions& limits, const ShardExtent& extent);
+
+}  // namespace lignum::jepsen

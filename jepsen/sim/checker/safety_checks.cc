@@ -1,0 +1,426 @@
+#include "jepsen/sim/checker/safety_checks.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/describe.h"
+#include "raft/membership.h"
+#include "raft/output.h"
+#include "server/group/host/group_host.h"
+#include "server/replica/replica.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+// One in so many of the moments at which something was applied, or acknowledged, opens disks; more
+// of them in the beginning, for most of what can go wrong does so early.
+constexpr std::uint64_t kProbeOneIn = 512;
+constexpr std::uint64_t kEarlyProbeOneIn = 16;
+constexpr std::uint64_t kEarlyProbes = 40;
+
+// Counted here, not by raft/quorum.h: that is part of what is judged.
+template <class Holds>
+bool by_majority(const std::vector<ReplicaId>& voters, const Holds& holds) {
+  return 2 * static_cast<std::size_t>(std::ranges::count_if(voters, holds)) > voters.size();
+}
+
+template <class Holds>
+bool by_quorum(const raft::Membership& members, const Holds& holds) {
+  return by_majority(members.voters, holds) &&
+         (!members.joint() || by_majority(members.outgoing, holds));
+}
+
+// What is committed was so under the members in force at its own index or at a later one: a few
+// hold it, for one, that a recovery from a lost quorum made the only members for a while.
+template <class Holds>
+bool held_since(const raft::Core& core, Index from, const Holds& holds) {
+  for (Index index = from; index <= core.last().index; index = index.next()) {
+    if (by_quorum(core.membership_at(index), holds)) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+SafetyChecks::SafetyChecks(World& world)
+    : world_(world), random_(world.stream("checks")), states_(world) {}
+
+void SafetyChecks::watch(std::vector<SimNode*> nodes) {
+  nodes_ = std::move(nodes);
+  watched_.resize(nodes_.size());
+}
+
+const SafetyChecks::Watched& SafetyChecks::watched(SimNode& node) {
+  Watched& watched = watched_.at(node.number());
+  const bool lasting = replicas_last_ && !watched.replicas.empty();
+  if (watched.life == node.lives() && lasting) return watched;
+  watched.life = node.lives();
+  watched.replicas.clear();
+  server::GroupHost* const host = node.host();
+  if (host == nullptr) return watched;
+  for (const server::Replica* replica : host->replicas()) {
+    watched.replicas.emplace_back(replica, &seen_[replica->core().self()][replica->group()]);
+  }
+  return watched;
+}
+
+const server::Replica* SafetyChecks::find_replica(SimNode& node, GroupId group) {
+  for (const auto& [replica, seen] : watched(node).replicas) {
+    if (replica->group() == group) return replica;
+  }
+  return nullptr;
+}
+
+std::string SafetyChecks::show(const ReplicaId& member) const {
+  return fmt::format("node {} (incarnation {})", world_.hosts.at(member.node),
+                     member.incarnation.value());
+}
+
+std::string SafetyChecks::show(LogId id) {
+  return fmt::format("({}, {})", id.term.value(), id.index.value());
+}
+
+void SafetyChecks::breach(const SimNode& node, GroupId group, const std::string& what) {
+  world_.violate(Verdict::kSafety,
+                 fmt::format("node {}, group {}: {}", node.number(), group.value(), what));
+}
+
+void SafetyChecks::look_at(SimNode& node) {
+  // Also while its catalogue is being repaired: its other groups vote and lead meanwhile.
+  if (node.state() == SimNode::State::kDown) return;
+  for (const auto& [replica, seen] : watched(node).replicas) {
+    look_at_replica(node, *replica, *seen);
+  }
+}
+
+void SafetyChecks::look_at_replica(SimNode& node, const server::Replica& replica, Seen& seen) {
+  const GroupId group = replica.group();
+  const raft::Core& core = replica.core();
+  if (damage_expected_ && replica.log_damaged()) return;
+  const Index applied = replica.applied().index;
+  look_at_peers(node, replica, seen);
+  // Most of what runs on a node moves none of this.
+  if (same_life(node, replica, seen) && seen.term == core.term() && seen.commit == core.commit() &&
+      seen.applied == applied && seen.last == core.last() && seen.role == core.role() &&
+      seen.written == replica.log().last() && seen.durable == core.durable() && !core.damaged()) {
+    return;
+  }
+  look_at_state(node, replica, seen);
+  look_at_role(node, replica, seen);
+  look_at_log(node, replica, seen);
+  const bool same = same_life(node, replica, seen);
+  const Index applied_before = same ? seen.applied : Index();
+  if (!losses_expected_ && (!same || applied != seen.applied)) states_.look_at(node, replica);
+  if (applied > applied_before) {
+    world_.note(TraceKind::kCommit, node.number(), group.value(), applied.value());
+    take_committed(node, replica, applied_before.next(), applied);
+    if (probe_is_due(counts_.disk_probes)) probe_commit(node, replica);
+  }
+  counts_.snapshots += replica.snapshots_sent() - (same ? seen.snapshots : 0);
+  seen = {.life = node.lives(),
+          .replica = &replica,
+          .term = core.term(),
+          .commit = core.commit(),
+          .applied = applied,
+          .last = core.last(),
+          .role = core.role(),
+          .snapshots = replica.snapshots_sent(),
+          .written = replica.log().last(),
+          .durable = core.durable(),
+          .joint = core.membership().joint(),
+          .peers = std::move(seen.peers),
+          .promised = seen.promised,
+          .promised_in = seen.promised_in};
+}
+
+// By what was committed there or before it, or by the leader that it follows, as far as that one
+// can be asked.
+bool SafetyChecks::overruled(const server::Replica& replica, const Seen& seen) {
+  const LogId promised = seen.promised;
+  if (groups_[replica.group()].committed.excludes(promised)) return true;
+  auto leader = replica.core().leader();
+  if (!leader) {
+    // Its process may have ended since: whoever led last, as far as it knows of terms.
+    const auto& leaders = groups_[replica.group()].leaders;
+    const auto later = leaders.upper_bound(replica.core().term());
+    if (later == leaders.begin() || std::prev(later)->first <= seen.promised_in) return false;
+    leader = std::prev(later)->second;
+  }
+  const server::Replica* const found =
+      find_replica(*nodes_.at(world_.hosts.at(leader->node)), replica.group());
+  if (found == nullptr || found->core().self() != *leader ||
+      found->core().term() != replica.core().term() ||
+      promised.index < found->core().base().index) {
+    return true;
+  }
+  return found->core().term_at(promised.index) != promised.term;
+}
+
+bool SafetyChecks::promised_for_good(GroupId group, const Seen& seen) {
+  return !losses_expected_ && groups_[group].committed.had(seen.promised, seen.promised_in);
+}
+
+void SafetyChecks::look_at_state(SimNode& node, const server::Replica& replica, Seen& seen) {
+  const GroupId group = replica.group();
+  const raft::Core& core = replica.core();
+  const Index applied = replica.applied().index;
+  if (core.damaged()) breach(node, group, "is damaged");
+  if (applied > core.commit()) breach(node, group, "applied what is not committed");
+  if (applied > core.durable()) breach(node, group, "applied what it has not flushed");
+  if (same_life(node, replica, seen)) {
+    if (core.term() < seen.term) breach(node, group, "its term went back");
+    if (core.commit() < seen.commit) breach(node, group, "its commit index went back");
+    if (applied < seen.applied) breach(node, group, "its applied index went back");
+  } else {
+    check_votes_kept(node, replica);
+  }
+  look_at_promise(node, replica, seen);
+  const Index durable = core.durable();
+  // None also where the index of its segment cannot be read just now.
+  const auto there = replica.log().id_at(durable);
+  if (durable > core.base().index &&
+      (durable > replica.log().last().index || (there && there->term != core.term_at(durable)))) {
+    breach(node, group,
+           fmt::format("calls entry {} durable, which its log does not hold", durable.value()));
+  }
+}
+
+void SafetyChecks::look_at_promise(SimNode& node, const server::Replica& replica, Seen& seen) {
+  const GroupId group = replica.group();
+  const raft::Core& core = replica.core();
+  const Index applied = replica.applied().index;
+  const auto kept = core.term_at(seen.promised.index);
+  // By index: the entries of a later leader may be fewer.
+  const bool replaced =
+      core.last().index < seen.promised.index || (kept && *kept != seen.promised.term);
+  const bool for_good = replaced && promised_for_good(group, seen);
+  // A repair learns this from a later leader, before the replica takes that leader's term.
+  const bool excluded = replaced && groups_[group].committed.excludes(seen.promised);
+  const bool outdated = replaced && core.term() > seen.promised_in && overruled(replica, seen);
+  if (!for_good && (excluded || outdated)) {
+    // A later leader replaces what was never committed: perhaps by entries of an earlier term, one
+    // at a time; and a crash may come between the end of the old ones and the new ones.
+    seen.promised = {.term = core.term_at(applied).value_or(Term()), .index = applied};
+    seen.promised_in = core.term();
+  } else if (core.last() < seen.promised || for_good) {
+    breach(node, group,
+           fmt::format("its log ends in {}, and it has acknowledged {}", show(core.last()),
+                       show(seen.promised)));
+  }
+  // A leader acknowledges nothing to others, and one that is alone nothing at all.
+  if (!losses_expected_ && core.last().index < seen.applied) {
+    breach(node, group,
+           fmt::format("its log ends in {}, and it had applied entry {}", show(core.last()),
+                       seen.applied.value()));
+  }
+}
+
+void SafetyChecks::look_at_role(SimNode& node, const server::Replica& replica, const Seen& seen) {
+  const raft::Core& core = replica.core();
+  if (core.role() != raft::Role::kLeader) {
+    if (seen.role == core.role()) return;
+    return world_.tell(
+        TraceKind::kRole, node.number(), replica.group().value(), core.term().value(),
+        [&] { return fmt::format("group {}: {}", replica.group().value(), raft::describe(core)); });
+  }
+  const bool led = seen.leads() && same_life(node, replica, seen) && seen.term == core.term();
+  if (led) {
+    look_at_old_leader(node, replica, seen);
+    return;
+  }
+  world_.tell(TraceKind::kRole, node.number(), replica.group().value(), core.term().value(), [&] {
+    return fmt::format("leads group {} in term {}: {}", replica.group().value(),
+                       core.term().value(), raft::describe(core));
+  });
+  const auto [leader, first] =
+      groups_[replica.group()].leaders.try_emplace(core.term(), core.self());
+  counts_.leaders += first ? 1 : 0;
+  if (!first && leader->second != core.self()) {
+    breach(node, replica.group(),
+           fmt::format("leads term {}, which {} led", core.term().value(), show(leader->second)));
+  }
+  look_at_new_leader(node, replica);
+}
+
+void SafetyChecks::look_at_old_leader(SimNode& node, const server::Replica& replica,
+                                      const Seen& seen) {
+  const raft::Core& core = replica.core();
+  const GroupId group = replica.group();
+  if (core.last() < seen.last) breach(node, group, "a leader's log became shorter");
+  const raft::Membership& committed = core.membership_at(core.commit());
+  if (seen.joint && !core.membership().joint() && !committed.joint() &&
+      committed != core.membership()) {
+    breach(node, group, "left a joint membership that is not committed");
+  }
+  if (core.commit() <= seen.commit) return;
+  if (core.term_at(core.commit()) != core.term()) {
+    breach(node, group, "a leader committed entries of an earlier term by their count");
+  }
+  const auto peers = core.peers();
+  const auto held = [&](const raft::Membership& members, Index index) {
+    return by_quorum(members, [&](const ReplicaId& voter) {
+      if (voter == core.self()) return core.durable() >= index;
+      const auto peer = std::ranges::find(peers, voter, &raft::PeerStatus::replica);
+      return peer != peers.end() && peer->match >= index;
+    });
+  };
+  if (held(committed, core.commit())) return;
+  // What is left of joint members decides as soon as those have committed their own entry.
+  Index joint = std::max(seen.commit, core.base().index);
+  while (joint < core.commit() && !core.membership_at(joint).joint()) joint = joint.next();
+  const bool decided = joint <= seen.commit || held(core.membership_at(joint), joint);
+  if (!committed.joint() || !decided || !held(core.membership(), core.commit())) {
+    breach(node, group,
+           fmt::format("committed entry {} without a majority", core.commit().value()));
+  }
+}
+
+void SafetyChecks::look_at_peers(SimNode& node, const server::Replica& replica, Seen& seen) {
+  const raft::Core& core = replica.core();
+  if (core.role() != raft::Role::kLeader) {
+    seen.peers.clear();
+    return;
+  }
+  std::vector<raft::PeerStatus> peers = core.peers();
+  if (seen.leads() && same_life(node, replica, seen) && seen.term == core.term()) {
+    for (const raft::PeerStatus& peer : peers) {
+      const auto before = std::ranges::find(seen.peers, peer.replica, &raft::PeerStatus::replica);
+      if (before == seen.peers.end() || before->match <= peer.match) continue;
+      breach(node, replica.group(),
+             fmt::format("forgot that node {} holds entry {}", world_.hosts.at(peer.replica.node),
+                         before->match.value()));
+    }
+  }
+  seen.peers = std::move(peers);
+}
+
+void SafetyChecks::look_at_new_leader(SimNode& node, const server::Replica& replica) {
+  const raft::Core& core = replica.core();
+  const CommittedLog& committed = groups_[replica.group()].committed;
+  const Index newest = committed.last();
+  // One that was paused may win an old election late: what later leaders committed is not its own.
+  const bool newest_leader = groups_[replica.group()].leaders.rbegin()->first == core.term();
+  if (newest_leader && newest > core.base().index &&
+      core.term_at(newest) != committed.term_at(newest)) {
+    breach(node, replica.group(),
+           fmt::format("leads term {} without entry {}, which is committed", core.term().value(),
+                       newest.value()));
+  }
+  if (losses_expected_) return;
+  const auto voted = [&](const ReplicaId& voter) {
+    const auto image = image_of(voter, counts_.vote_probes);
+    if (!image) return false;
+    const auto state = durable_hard_state(*image, replica.group());
+    // Whoever has gone on to a later term may have voted.
+    return state && (state->term > core.term() ||
+                     (state->term == core.term() && state->vote == core.self()));
+  };
+  ++counts_.vote_probes;
+  if (!by_quorum(core.membership(), voted)) {
+    breach(node, replica.group(),
+           fmt::format("leads term {} without the votes of a majority", core.term().value()));
+  }
+}
+
+bool SafetyChecks::probe_is_due(std::uint64_t probes) {
+  if (damage_expected_) return false;
+  return random_.chance(1, probes < kEarlyProbes ? kEarlyProbeOneIn : kProbeOneIn);
+}
+
+void SafetyChecks::look_at_log(SimNode& node, const server::Replica& replica, const Seen& seen) {
+  const LogId last = replica.log().last();
+  if (last == seen.written || last.index == Index()) return;
+  auto& chains = groups_[replica.group()].chains;
+  const auto [known, first] = chains.try_emplace(last, replica.log().last_chain());
+  if (!first && known->second != replica.log().last_chain()) {
+    breach(node, replica.group(),
+           fmt::format("its log up to {} is another than that of another replica", show(last)));
+  }
+  if (replica.core().last() != last) return;
+  const auto [members, fresh] =
+      groups_[replica.group()].members.try_emplace(last, replica.core().membership());
+  if (!fresh && members->second != replica.core().membership()) {
+    breach(node, replica.group(),
+           fmt::format("with a log up to {} its members are others than those of another replica",
+                       show(last)));
+  }
+}
+
+void SafetyChecks::take_committed(SimNode& node, const server::Replica& replica, Index from,
+                                  Index to) {
+  CommittedLog& committed = groups_[replica.group()].committed;
+  for (Index index = from; index <= to; index = index.next()) {
+    // What lies before the log's first entry was looked at when it was applied.
+    const std::optional<Term> term = replica.core().term_at(index);
+    if (!term) continue;
+    const LogId entry{.term = *term, .index = index};
+    const std::optional<Term> before = committed.term_at(index);
+    counts_.committed_entries += before ? 0 : 1;
+    if (!committed.note(entry, replica.core().term())) {
+      breach(node, replica.group(),
+             fmt::format("applied {}, where another replica applied an entry of term {}",
+                         show(entry), before.value_or(Term()).value()));
+    }
+  }
+}
+
+std::unique_ptr<SimDisk> SafetyChecks::image_of(const ReplicaId& member, std::uint64_t seed) const {
+  const SimDisk* const disk = nodes_.at(world_.hosts.at(member.node))->disk_of(member);
+  return disk == nullptr ? nullptr : disk->crash(seed, kNothingUnsynced);
+}
+
+void SafetyChecks::probe_commit(SimNode& node, const server::Replica& replica) {
+  const GroupId group = replica.group();
+  const LogId applied = replica.applied();
+  ++counts_.disk_probes;
+  std::map<ReplicaId, bool> asked;
+  const auto holds = [&](const ReplicaId& member) {
+    const auto [known, first] = asked.try_emplace(member, false);
+    if (first) {
+      const auto image = image_of(member, counts_.disk_probes);
+      known->second = image && durably_holds(*image, node.plan().segments, group, applied);
+    }
+    return known->second;
+  };
+  if (!holds(replica.core().self())) {
+    breach(node, group, fmt::format("applied {}, which its disk does not hold", show(applied)));
+  }
+  if (!held_since(replica.core(), applied.index, holds) &&
+      !held_by_successors(group, applied, holds)) {
+    const auto held = std::ranges::count_if(asked, &std::pair<const ReplicaId, bool>::second);
+    breach(node, group,
+           fmt::format("{} is committed, and on the disks of {} of {} members", show(applied), held,
+                       asked.size()));
+  }
+}
+
+bool SafetyChecks::held_by_successors(GroupId group, LogId applied,
+                                      const std::function<bool(const ReplicaId&)>& holds) {
+  return std::ranges::any_of(nodes_, [&](SimNode* each) {
+    const server::Replica* const replica = find_replica(*each, group);
+    if (replica == nullptr) return false;
+    const raft::Core& core = replica->core();
+    const bool has =
+        core.base().index >= applied.index || core.term_at(applied.index) == applied.term;
+    return has && held_since(core, std::max(applied.index, core.commit()), holds);
+  });
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "raft/base/types.h"
+#include "server/replica/replica.h"
+
+namespace lignum::jepsen {
+
+// Checks that replicas which have applied the same entries serve the same: shards, producers,
+// catalogue and closed time. It must not matter whether a replica applied every entry, started from
+// a checkpoint, or installed a snapshot.
+//
+// After each change, compares a replica with the first one that had applied the same entry. Part of
+// SafetyChecks.
+class StateChecks {
+ public:
+  explicit StateChecks(World& world) : world_(world) {}
+
+  // Called when a replica has applied an entry, and for each new replica.
+  void look_at(SimNode& node, const server::Replica& replica);
+
+ private:
+  // The state of the first replica that had applied an entry.
+  struct Known {
+    HostNumber node = 0;
+    Term term;
+    TimeUs closed = 0;
+    std::uint64_t state = 0;
+    // Over the sessions of producers. There are many, so only for some entries.
+    std::optional<std::uint64_t> sessions{};
+  };
+  [[nodiscard]] static std::optional<Known> look(SimNode& node, const server::Replica& replica);
+  void compare(GroupId group, Index index, const Known& now, const Known& known);
+
+  World& world_;
+  std::map<GroupId, std::map<Index, Known>> known_;
+};
+
+}  // namespace lignum::jepsen

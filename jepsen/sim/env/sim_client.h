@@ -1,0 +1,136 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/client_core.h"
+#include "net/client/connection_core.h"
+#include "net/client/producer/producer.h"
+#include "net/client/producer/producer_batch.h"
+#include "net/client/producer/producer_shard.h"
+#include "net/client/tail/tail_reader.h"
+#include "net/wire/message.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+struct SimClientOptions {
+  HostNumber host = 0;
+  std::vector<std::string> endpoints;
+  std::string name;
+  std::uint64_t seed = 0;
+  net::ProducerSettings producer;
+  // Called when a node has acknowledged a batch, before the outcomes of its appends are reported.
+  // Must be set.
+  std::function<void()> on_acknowledged;
+};
+
+// The nodes that a tail reads from.
+enum class TailRoute : std::uint8_t {
+  kLeaders,
+  // The client's current node, if no leader is needed.
+  kAnyNode,
+};
+
+// An open tail of a client.
+class SimTail {
+ public:
+  SimTail(std::uint64_t the_number, net::TailReader::Options options, TailRoute the_route)
+      : number(the_number), route(the_route), reader(std::move(options)) {}
+  // Unique for this client. So a late reply to an earlier tail is not taken for one to this tail,
+  // even if it has the same address in memory.
+  const std::uint64_t number;
+  const TailRoute route;
+  net::TailReader reader;
+  // Called when something has arrived. Read it with reader.next().
+  std::function<void(SimTail&)> on_news;
+  // The client deletes the tail at its next turn.
+  bool closed = false;
+};
+
+// A client process in a simulated world: runs the real connection, producer and tail cores over the
+// simulated network.
+//
+// Corresponds to net/client/asio_client.h, which uses Asio: executes effects, delivers outcomes,
+// sets the timer. Owned by its user. Callbacks run from events, or during a call of the user. When
+// it is destroyed, its connections break, as those of a killed process, and no outcomes are
+// reported.
+class SimClient final : public StreamUser {
+ public:
+  // World and network must outlive this object.
+  SimClient(World& world, SimNetwork& network, SimClientOptions options);
+  ~SimClient() override;
+  SimClient(const SimClient&) = delete;
+  SimClient& operator=(const SimClient&) = delete;
+
+  // Sends one request. Its result goes to call.done.
+  void call(net::Call call);
+  // Fails like Producer::append; otherwise calls `done` later.
+  Result<void> append(std::string_view stream, const Record& record, Client::AppendCallback done);
+  Result<void> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
+                                const std::vector<Record>& records, Client::AppendCallback done);
+  void open_tail(const TailOptions& options, std::function<void(SimTail&)> on_news,
+                 TailRoute route = TailRoute::kLeaders);
+  // Bytes of records without an outcome.
+  [[nodiscard]] std::size_t buffered_bytes() const { return producer_.buffered_bytes(); }
+
+  void on_stream_opened(StreamNumber stream) override;
+  void on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) override;
+  void on_stream_closed(StreamNumber stream) override;
+  // Clients get no such messages.
+  void on_message(std::vector<std::byte> /*bytes*/) override {}
+
+ private:
+  using ConnectionId = net::ClientCore::ConnectionId;
+  struct Socket {
+    ConnectionId connection = 0;
+    std::uint64_t generation = 0;
+    net::MessageReader reader{net::MessageLimits{}};
+    std::vector<std::byte> output;
+  };
+
+  // Does all work that is due.
+  void turn();
+  bool turn_core();
+  bool turn_producer();
+  bool turn_tails();
+  void carry_out(net::ClientCore::Effect effect);
+  void flush();
+  void send_batches(std::vector<net::SendBatch> sends);
+  void resolve(const std::string& name);
+  void init_producer();
+  void turn_tail(SimTail& tail);
+  void arm();
+  void lose(StreamNumber stream, const Error& error);
+  [[nodiscard]] net::Producer::Now producer_now() const;
+
+  World& world_;
+  SimNetwork& network_;
+  const SimClientOptions options_;
+  net::ClientCore core_;
+  net::Producer producer_;
+  std::map<StreamNumber, Socket> sockets_;
+  std::map<ConnectionId, StreamNumber> streams_;
+  std::uint64_t last_tail_ = 0;
+  std::list<SimTail> tails_;
+  bool turning_ = false;
+  std::optional<Moment> armed_for_;
+  // False after this object is destroyed; later events check it.
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace lignum::jepsen

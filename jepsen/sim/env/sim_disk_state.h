@@ -1,0 +1,145 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "jepsen/sim/env/sim_directory.h"
+#include "jepsen/sim/env/sim_disk.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "storage/io/file.h"
+
+namespace lignum::jepsen {
+
+// The state of a SimDisk, shared by the disk and its open handles. Every call of a File or
+// Directory becomes one call here, under one lock. Paths are only for messages and faults.
+class SimDisk::World : public std::enable_shared_from_this<SimDisk::World> {
+ public:
+  explicit World(const SimDiskOptions& options) : options_(options) {}
+  // For a copy of a disk. Other processes use it, so the limit for open files is the default.
+  World(const SimDiskOptions& options, std::shared_ptr<SimDirectory> tree)
+      : options_(options), root_(std::move(tree)) {
+    options_.files_max = SimDiskOptions{}.files_max;
+  }
+
+  [[nodiscard]] std::unique_ptr<storage::Directory> root();
+
+  // File.
+  Result<std::size_t> read(SimInode& inode, const std::string& path, std::uint64_t position,
+                           std::span<std::byte> out) EXCLUDES(mutex_);
+  Result<void> write(SimInode& inode, const std::string& path, std::uint64_t position, Bytes data)
+      EXCLUDES(mutex_);
+  Result<void> sync(SimInode& inode, const std::string& path) EXCLUDES(mutex_);
+  Result<void> resize(SimInode& inode, const std::string& path, std::uint64_t bytes)
+      EXCLUDES(mutex_);
+  Result<std::uint64_t> size(const SimInode& inode, const std::string& path) EXCLUDES(mutex_);
+  void close(SimInode& inode) EXCLUDES(mutex_);
+
+  // Directory.
+  struct Place {
+    SimDirectory& directory;
+    const std::string& path;
+  };
+  Result<std::unique_ptr<storage::File>> open(const Place& place, std::string_view name,
+                                              storage::OpenMode mode) EXCLUDES(mutex_);
+  Result<void> rename(const Place& place, std::string_view from, std::string_view to)
+      EXCLUDES(mutex_);
+  Result<void> remove(const Place& place, std::string_view name) EXCLUDES(mutex_);
+  Result<bool> exists(const Place& place, std::string_view name) EXCLUDES(mutex_);
+  Result<std::vector<std::string>> list(const Place& place) EXCLUDES(mutex_);
+  Result<void> sync_directory(const Place& place) EXCLUDES(mutex_);
+  // `parent` is the handle of `place`. It remembers a failed sync.
+  Result<std::unique_ptr<storage::Directory>> open_directory(const Place& place,
+                                                             std::string_view name,
+                                                             storage::Directory& parent)
+      EXCLUDES(mutex_);
+  Result<void> lock(const Place& place) EXCLUDES(mutex_);
+  void unlock(SimDirectory& directory) EXCLUDES(mutex_);
+  Result<std::uint64_t> free_bytes() EXCLUDES(mutex_);
+  Result<void> check_place(const Place& place) EXCLUDES(mutex_);
+
+  // SimDisk.
+  [[nodiscard]] std::uint64_t operations() EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<DiskCall> calls() EXCLUDES(mutex_);
+  void crash_at(std::uint64_t operation) EXCLUDES(mutex_);
+  void restart() EXCLUDES(mutex_);
+  [[nodiscard]] bool crashed() EXCLUDES(mutex_);
+  [[nodiscard]] std::shared_ptr<World> crash(std::uint64_t seed, const CrashImage& image)
+      EXCLUDES(mutex_);
+  [[nodiscard]] std::shared_ptr<World> clone() EXCLUDES(mutex_);
+  void fail(const DiskFault& fault) EXCLUDES(mutex_);
+  void clear_faults() EXCLUDES(mutex_);
+  [[nodiscard]] std::uint64_t faults_struck() EXCLUDES(mutex_);
+  void set_capacity(std::uint64_t bytes) EXCLUDES(mutex_);
+  [[nodiscard]] std::uint64_t used_bytes() EXCLUDES(mutex_);
+  [[nodiscard]] std::uint64_t room_left() EXCLUDES(mutex_);
+  void set_files_max(std::size_t files) EXCLUDES(mutex_);
+  [[nodiscard]] std::size_t open_files() EXCLUDES(mutex_);
+  void flip(std::string_view path, std::uint64_t byte, std::uint8_t mask) EXCLUDES(mutex_);
+  void truncate(std::string_view path, std::uint64_t bytes) EXCLUDES(mutex_);
+  void erase(std::string_view path) EXCLUDES(mutex_);
+  void put(std::string_view path, Bytes bytes) EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<FileInfo> files() EXCLUDES(mutex_);
+  [[nodiscard]] std::vector<std::byte> contents(std::string_view path) EXCLUDES(mutex_);
+
+ private:
+  // The result of a call. `error` is what it returns. `reaches_disk`: it still changes the disk, as
+  // the last action of a dying process.
+  struct Verdict {
+    std::optional<Error> error;
+    bool reaches_disk = true;
+  };
+  // One call, before it happens.
+  struct Attempt {
+    DiskOp op = DiskOp::kWrite;
+    const std::string& path;
+    std::uint64_t position = 0;
+    std::uint64_t bytes = 0;
+    [[nodiscard]] DiskCall call() const {
+      return {.op = op, .path = path, .position = position, .bytes = bytes};
+    }
+  };
+  Verdict judge(const Attempt& attempt) REQUIRES(mutex_);
+  // A call that changes nothing.
+  Result<void> look(const std::string& path) REQUIRES(mutex_);
+  std::optional<Error> strike(const Attempt& attempt) REQUIRES(mutex_);
+  Result<void> refuse_if_dead(const std::string& path) REQUIRES(mutex_);
+  [[nodiscard]] std::uint64_t used() const REQUIRES(mutex_);
+  [[nodiscard]] std::uint64_t left() const REQUIRES(mutex_);
+  // Returns how many of the `wanted` bytes the disk has room for.
+  [[nodiscard]] std::uint64_t room_for(std::uint64_t wanted) REQUIRES(mutex_);
+  // Returns the directory of the last component of `path`; CHECKs that it exists.
+  SimDirectory& parent_of(std::string_view path) REQUIRES(mutex_);
+  SimInode& file_at(std::string_view path) REQUIRES(mutex_);
+
+  struct Fault {
+    DiskFault fault;
+    std::uint64_t seen = 0;
+  };
+
+  Mutex mutex_;
+  SimDiskOptions options_ GUARDED_BY(mutex_);
+  std::shared_ptr<SimDirectory> root_ GUARDED_BY(mutex_) = std::make_shared<SimDirectory>();
+  std::vector<DiskCall> calls_ GUARDED_BY(mutex_);
+  std::uint64_t operations_ GUARDED_BY(mutex_) = 0;
+  std::optional<std::uint64_t> crash_at_ GUARDED_BY(mutex_);
+  bool crashed_ GUARDED_BY(mutex_) = false;
+  std::vector<Fault> faults_ GUARDED_BY(mutex_);
+  std::uint64_t faults_struck_ GUARDED_BY(mutex_) = 0;
+  std::size_t open_files_ GUARDED_BY(mutex_) = 0;
+  // An upper bound for the used bytes. Computed at the first write, increased while files grow, and
+  // computed again only if the capacity might not suffice, because adding up all files at every
+  // write would be too slow.
+  std::optional<std::uint64_t> used_at_most_ GUARDED_BY(mutex_);
+  // Removed files that are still open. They take space.
+  std::vector<std::weak_ptr<SimInode>> unlinked_ GUARDED_BY(mutex_);
+};
+
+}  // namespace lignum::jepsen

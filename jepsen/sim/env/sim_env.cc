@@ -1,0 +1,156 @@
+#include "jepsen/sim/env/sim_env.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "net/peer/peer_message.h"
+#include "raft/base/error.h"
+#include "server/base/env.h"
+
+namespace lignum::jepsen {
+
+using server::Pool;
+
+SimPools::SimPools(World& world, std::uint32_t node, Host host, const DiskPace& pace)
+    : world_(world),
+      node_(node),
+      host_(std::move(host)),
+      pace_(pace),
+      random_(world.stream(fmt::format("disk {} {}", node, world.queue.steps()))) {
+  constexpr std::size_t kReaders = 2;
+  others_[0] = {.pool = Pool::kRead, .width = kReaders, .jobs = {}};
+  others_[1] = {.pool = Pool::kBackground, .jobs = {}};
+  others_[2] = {.pool = Pool::kPrepare, .jobs = {}};
+  others_[3] = {.pool = Pool::kIdle, .jobs = {}};
+  others_[4] = {.pool = Pool::kSearch, .width = kReaders, .jobs = {}};
+}
+
+bool SimPools::submit(Pool pool, std::uint32_t line, server::Work& work, server::WorkDone& done) {
+  if (pool == Pool::kFlush) {
+    Queue& queue = flushes_[line];
+    queue.jobs.push_back({.work = std::move(work), .done = std::move(done)});
+    pump(queue);
+    return true;
+  }
+  Queue& queue = others_.at(static_cast<std::size_t>(pool) - 1);
+  if (queue.jobs.size() >= kWaitingMax) return false;
+  if (pool != Pool::kPrepare && draw_chance(random_, pace_.refuse_rate)) {
+    ++world_.faults["disk work refused"];
+    return false;
+  }
+  queue.jobs.push_back({.work = std::move(work), .done = std::move(done)});
+  pump(queue);
+  return true;
+}
+
+void SimPools::pump(Queue& queue) {
+  while (!queue.jobs.empty() && queue.running < queue.width && !queue.failed) {
+    if (queue.pool == Pool::kFlush && flushing_ >= pace_.flush_workers) return;
+    start(queue);
+  }
+}
+
+void SimPools::start(Queue& queue) {
+  Job job = std::move(queue.jobs.front());
+  queue.jobs.pop_front();
+  ++queue.running;
+  if (queue.pool == Pool::kFlush) ++flushing_;
+  host_.later(draw_time(),
+              [this, &queue, moved = std::move(job)]() mutable { run(queue, std::move(moved)); });
+}
+
+void SimPools::run(Queue& queue, Job job) {
+  Result<void> outcome = job.work();
+  job.work = nullptr;
+  --queue.running;
+  world_.note(TraceKind::kDisk, node_, static_cast<std::uint64_t>(queue.pool),
+              outcome ? 0 : static_cast<std::uint64_t>(outcome.error().code()));
+  if (queue.pool == Pool::kFlush) {
+    --flushing_;
+    if (!outcome) {
+      queue.failed = true;
+      host_.disk_failed(outcome.error().describe());
+      return;
+    }
+  }
+  queue.last_news = std::max(queue.last_news, world_.now() + draw_time());
+  host_.later(queue.last_news - world_.now(),
+              [done = std::move(job.done), result = std::move(outcome)]() mutable {
+                done(std::move(result));
+              });
+  pump(queue);
+  if (queue.pool == Pool::kFlush) {
+    // A worker is free: whose turn it is was decided by who asked first in the order of lines.
+    for (auto& [line, waiting] : flushes_) pump(waiting);
+  }
+}
+
+Moment SimPools::draw_time() {
+  Moment time = draw_between(random_, pace_.least, pace_.most);
+  if (draw_chance(random_, pace_.stall_rate)) {
+    ++world_.faults["disk stalled"];
+    time += draw_between(random_, 0, pace_.stall);
+  }
+  return time;
+}
+
+SimPorts::SimPorts(SimNode& node, std::uint32_t line)
+    : node_(node), line_(line), timer_(std::make_shared<Timer>()) {}
+
+SimPorts::~SimPorts() { timer_->due.reset(); }
+
+server::Now SimPorts::now() const { return node_.clocks(); }
+
+void SimPorts::post(server::Task task) { node_.later(0, std::move(task)); }
+
+void SimPorts::run(server::Pool pool, server::Work work, server::WorkDone done) {
+  if (node_.pools().submit(pool, line_, work, done)) return;
+  node_.later(0, [refused = std::move(done)]() mutable {
+    refused(fail(Errc::kOverloaded, "too much work waits for the disk"));
+  });
+}
+
+void SimPorts::on_wake(std::function<void()> callback) { timer_->callback = std::move(callback); }
+
+void SimPorts::wake_at(std::int64_t monotonic_us) {
+  timer_->due = monotonic_us;
+  if (timer_->armed && timer_->armed_for <= monotonic_us) return;
+  timer_->armed = true;
+  timer_->armed_for = monotonic_us;
+  node_.later(node_.delay_until(monotonic_us),
+              [&node = node_, timer = timer_, monotonic_us] { ring(node, timer, monotonic_us); });
+}
+
+void SimPorts::ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int64_t armed_for) {
+  // One that was overtaken by an earlier.
+  if (!timer->armed || timer->armed_for != armed_for) return;
+  timer->armed = false;
+  const std::optional<std::int64_t> due = timer->due;
+  if (!due) return;
+  if (*due > node.clocks().monotonic_us) {
+    timer->armed = true;
+    timer->armed_for = *due;
+    node.later(node.delay_until(*due), [&node, timer, at = *due] { ring(node, timer, at); });
+    return;
+  }
+  timer->due.reset();
+  timer->callback();
+}
+
+void SimPorts::send(net::PeerMessage message) { node_.send(message); }
+
+void SimPorts::disk_failed(std::string text) { node_.disk_failed(std::move(text)); }
+
+void SimPorts::report(server::Severity severity, std::string text) { node_.report(severity, text); }
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,131 @@
+#pragma once
+
+// The ports of a simulated node, and its pools.
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "jepsen/sim/env/world.h"
+#include "net/peer/peer_message.h"
+#include "raft/base/error.h"
+#include "raft/base/random.h"
+#include "server/base/env.h"
+
+namespace lignum::jepsen {
+
+// The speed of disk work.
+struct DiskPace {
+  Moment least = 20;
+  Moment most = 300;
+  // With this rate (per million) a piece takes up to `stall` longer.
+  std::uint32_t stall_rate = 0;
+  Moment stall = 200'000;
+  std::uint32_t flush_workers = 8;
+  // Rate (per million) at which kRead and kBackground refuse work although there is room.
+  std::uint32_t refuse_rate = 0;
+};
+
+// The simulated thread pools of a node. Work runs later, in any order that the pools allow.
+//
+// Owned by one life of a SimNode. Follows server/base/env.h: work for kFlush of one line (the
+// ports of one group) runs one piece at a time, in order, and none after a failed one. Lines run in
+// parallel on a few workers. The background and the preparing thread run their work in order, the
+// readers do not. Every piece takes some time before and after it uses the disk, so a crash can
+// happen before it, during it (SimDisk::crash_at), or before its result is reported.
+class SimPools {
+ public:
+  // Limit for the waiting pieces of one pool. Further ones are refused, except for flushes.
+  static constexpr std::size_t kWaitingMax = 1024;
+
+  // The functions of the node that the pools use.
+  struct Host {
+    // Runs an action on the node after a delay, unless the node has died by then.
+    std::function<void(Moment delay, EventQueue::Action action)> later;
+    // A write of live data failed.
+    std::function<void(std::string what)> disk_failed;
+  };
+
+  SimPools(World& world, std::uint32_t node, Host host, const DiskPace& pace);
+
+  // Returns false if the work was refused; `work` and `done` are then unchanged.
+  [[nodiscard]] bool submit(server::Pool pool, std::uint32_t line, server::Work& work,
+                            server::WorkDone& done);
+  void set_pace(const DiskPace& pace) { pace_ = pace; }
+
+ private:
+  struct Job {
+    server::Work work;
+    server::WorkDone done;
+  };
+  struct Queue {
+    server::Pool pool = server::Pool::kFlush;
+    std::size_t width = 1;
+    std::size_t running = 0;
+    bool failed = false;
+    // When the last result was reported. Results keep the order of the work.
+    Moment last_news = 0;
+    std::deque<Job> jobs;
+  };
+
+  void pump(Queue& queue);
+  void start(Queue& queue);
+  void run(Queue& queue, Job job);
+  [[nodiscard]] Moment draw_time();
+
+  World& world_;
+  const std::uint32_t node_;
+  const Host host_;
+  DiskPace pace_;
+  Random random_;
+  std::map<std::uint32_t, Queue> flushes_;
+  std::size_t flushing_ = 0;
+  std::array<Queue, 5> others_;  // kRead, kBackground, kPrepare, kIdle, kSearch
+};
+
+class SimNode;
+
+// The Ports of a group on a simulated node.
+//
+// One for each group in one life of a node, and one for its start; owned by the group host. Tasks
+// and timers become events of the world's queue, disk work goes to the node's SimPools.
+class SimPorts final : public server::Ports {
+ public:
+  // `line` is the number of these ports within one life. The node must outlive them.
+  SimPorts(SimNode& node, std::uint32_t line);
+  ~SimPorts() override;
+  SimPorts(const SimPorts&) = delete;
+  SimPorts& operator=(const SimPorts&) = delete;
+
+  [[nodiscard]] server::Now now() const override;
+  void post(server::Task task) override;
+  void run(server::Pool pool, server::Work work, server::WorkDone done) override;
+  void on_wake(std::function<void()> callback) override;
+  void wake_at(std::int64_t monotonic_us) override;
+  void send(net::PeerMessage message) override;
+  void disk_failed(std::string text) override;
+  void report(server::Severity severity, std::string text) override;
+
+ private:
+  // Shared with its events, which may run after the ports are destroyed.
+  struct Timer {
+    std::function<void()> callback;
+    std::optional<std::int64_t> due;
+    // An event at `due` or earlier is scheduled.
+    bool armed = false;
+    std::int64_t armed_for = 0;
+  };
+  static void ring(SimNode& node, const std::shared_ptr<Timer>& timer, std::int64_t armed_for);
+
+  SimNode& node_;
+  const std::uint32_t line_;
+  const std::shared_ptr<Timer> timer_;
+};
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,133 @@
+#pragma once
+
+// A file of a simulated disk: what a process sees, what is durable, and the changes in between.
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+
+namespace lignum::jepsen {
+
+// The bytes of a simulated file: a growable array whose copies share their pages until one of them
+// is written to. Pages that contain only zeros need no memory. One thread at a time.
+class PagedBytes {
+ public:
+  class Part;
+
+  [[nodiscard]] std::uint64_t size() const { return size_; }
+  // Reads into `out` from `position` on. Returns the number of bytes read.
+  std::size_t read(std::uint64_t position, std::span<std::byte> out) const;
+  // Fills with zeros if `position` is beyond the end.
+  void write(std::uint64_t position, Bytes data);
+  // Truncates, or extends with zeros.
+  void resize(std::uint64_t bytes);
+
+  // Returns the current bytes at a position; fewer at the end.
+  [[nodiscard]] Part part(std::uint64_t position, std::size_t bytes) const;
+  // Writes `part` to its original position, in this or another file.
+  void put(const Part& part);
+
+ private:
+  static constexpr std::size_t kPageBytes = 4096;
+  using Page = std::array<std::byte, kPageBytes>;
+  using Pages = std::vector<std::shared_ptr<Page>>;
+
+  [[nodiscard]] const Page* page(std::size_t number) const { return (*pages_)[number].get(); }
+  // Returns the list of pages. Copies it first if it is shared.
+  Pages& own_pages();
+  void write_page(std::size_t number, std::size_t within, Bytes data);
+
+  // Never null.
+  std::shared_ptr<Pages> pages_ = std::make_shared<Pages>();
+  std::uint64_t size_ = 0;
+};
+
+// A range of bytes of a PagedBytes. It shares the pages until the original is written to.
+class PagedBytes::Part {
+ public:
+  Part() = default;
+  [[nodiscard]] std::uint64_t position() const { return position_; }
+  [[nodiscard]] std::size_t size() const { return size_; }
+  // Returns the bytes from `at` on that are contiguous in memory, up to the end of the page.
+  [[nodiscard]] Bytes piece(std::size_t at) const;
+  // Returns a part of this part.
+  [[nodiscard]] Part part(std::size_t at, std::size_t bytes) const;
+
+ private:
+  friend class PagedBytes;
+  std::uint64_t position_ = 0;
+  std::size_t size_ = 0;
+  // Begins with the page that contains the first byte.
+  Pages pages_;
+};
+
+// The random choices of a crash. The same seed gives the same choices on every platform.
+class CrashDice {
+ public:
+  explicit CrashDice(std::uint64_t seed) : random_(seed, "crash") {}
+  // 0 .. bound - 1; bound is not 0.
+  std::uint64_t below(std::uint64_t bound) { return random_.below(bound); }
+  // Draws a probability in percent for a group of choices. So in some groups most changes survive,
+  // in others few.
+  std::uint64_t draw_percent() { return 10 + 40 * below(3); }
+  bool happens(std::uint64_t percent) { return below(100) < percent; }
+
+ private:
+  Random random_;
+};
+
+// A file. Owned by the directory entries and handles that refer to it; guarded by the disk's lock.
+//
+// Pending changes are kept as whole sectors, like in a page cache: a later version of a sector
+// contains the earlier writes to it.
+class SimInode {
+ public:
+  [[nodiscard]] std::uint64_t size() const { return now_.size(); }
+  std::size_t read(std::uint64_t position, std::span<std::byte> out) const {
+    return now_.read(position, out);
+  }
+  // `call` is the number of the write, which tells a crash which one was the last.
+  void write(std::uint64_t position, Bytes data, std::uint64_t call);
+  void resize(std::uint64_t bytes);
+  void sync();
+  // A sync failed: the changes that are pending now will never be durable.
+  void abandon_pending();
+
+  // Number of the last pending write. 0 if no write is pending.
+  [[nodiscard]] std::uint64_t last_pending_write() const;
+  // Returns the file after a crash. `tear`: tears the last sector of the last pending write.
+  [[nodiscard]] PagedBytes crashed(CrashDice& dice, Survival data, bool tear) const;
+  [[nodiscard]] const PagedBytes& current() const { return now_; }
+
+  // Sets both states, for damage or a new disk.
+  void put(const PagedBytes& bytes);
+  void flip(std::uint64_t byte, std::uint8_t mask);
+
+  int links = 0;    // directory entries of this file that the process sees
+  int handles = 0;  // open files
+
+ private:
+  struct Change {
+    bool resized = false;
+    bool abandoned = false;
+    std::uint64_t new_size = 0;  // of a resize
+    std::uint64_t call = 0;
+    // For a write: whole sectors, except at the end of the file.
+    PagedBytes::Part written{};
+  };
+  void apply(PagedBytes& target, const Change& change) const;
+  void supersede(std::size_t newer);
+
+  PagedBytes now_;
+  PagedBytes durable_;
+  std::vector<Change> pending_;
+};
+
+}  // namespace lignum::jepsen

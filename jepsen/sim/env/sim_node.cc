@@ -1,0 +1,503 @@
+#include "jepsen/sim/env/sim_node.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <deque>
+#include <expected>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/env/sim_env.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_server.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/resource_faults.h"
+#include "net/peer/peer_message.h"
+#include "net/peer/raft_codec.h"
+#include "net/wire/budget.h"
+#include "net/wire/message.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/describe.h"
+#include "raft/messages.h"
+#include "raft/options.h"
+#include "server/base/env.h"
+#include "server/base/pending_counts.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/host/group_files.h"
+#include "server/group/host/group_host.h"
+#include "server/group/meta/meta_group.h"
+#include "server/replica/replica.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "server/service/dispatch.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/disk_reserve.h"
+#include "storage/io/file.h"
+#include "storage/node/identity_file.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr Moment kBootLeast = 1'000;
+constexpr Moment kBootMost = 30'000;
+constexpr Moment kStopMax = 10'000'000;
+// Small, so that it is used up now and then.
+constexpr std::uint64_t kReserveBytes = std::uint64_t{256} << 10;
+// Per million of the messages that nothing can bring to where they go.
+constexpr std::uint32_t kUnreachableRate = 200'000;
+constexpr Moment kUnreachableMost = 50'000;
+// Incarnations are numbered by disk, then by node.
+constexpr std::uint64_t kNodesMax = 1000;
+constexpr std::string_view kAddressStart = "node-";
+constexpr std::string_view kAddressEnd = ":7400";
+
+// Each alternative of a message, and each of those of consensus, has a number of its own.
+std::size_t kind_of(const net::PeerMessage& message) {
+  const auto* const raft = std::get_if<raft::Message>(&message.body);
+  return raft == nullptr ? 1000 + message.body.index() : raft->body.index();
+}
+
+}  // namespace
+
+std::string node_address(HostNumber node) {
+  return fmt::format("{}{}{}", kAddressStart, node, kAddressEnd);
+}
+
+std::optional<HostNumber> node_of_address(const std::string& address) {
+  if (!address.starts_with(kAddressStart) || !address.ends_with(kAddressEnd)) return std::nullopt;
+  HostNumber node = 0;
+  const char* const begin = address.data() + kAddressStart.size();
+  const char* const end = address.data() + (address.size() - kAddressEnd.size());
+  const auto parsed = std::from_chars(begin, end, node);
+  if (parsed.ec != std::errc() || parsed.ptr != end) return std::nullopt;
+  return node;
+}
+
+ReplicaId replica_of(HostNumber node, std::size_t disks_lost) {
+  const std::size_t disk = mutant(Mutant::kLostDiskKeepsItsName) ? 0 : disks_lost;
+  return {.node = NodeId(node + 1), .incarnation = NodeIncarnation(kNodesMax * (disk + 1) + node)};
+}
+
+// One run of the process. Members are unmade from the last to the first.
+struct SimNode::Life {
+  std::unique_ptr<storage::Directory> root;
+  std::unique_ptr<storage::StateStore> store;
+  std::unique_ptr<SimPools> pools;
+  std::uint32_t lines = 0;
+  std::unique_ptr<SimPorts> boot_ports;
+  std::unique_ptr<server::GroupHost> host;
+  std::unique_ptr<server::ServiceContext> services;
+  std::unique_ptr<SimServer> server;
+  bool stopping = false;
+};
+
+SimNode::SimNode(World& world, SimNetwork& network, HostNumber number, const NodePlan& plan,
+                 NodeWatcher& watcher)
+    : world_(world),
+      network_(network),
+      number_(number),
+      plan_(plan),
+      watcher_(watcher),
+      random_(world.stream(fmt::format("node {}", number))),
+      self_(replica_of(number)),
+      disk_(std::make_unique<SimDisk>(plan.disk)),
+      store_(std::make_shared<storage::MemoryStateStore>()),
+      pace_(plan.pace) {
+  if (number >= plan.members) return;
+  bootstrap_ = {.groups = plan.data_groups, .cluster = {}, .incarnation = {}, .members = {}};
+  bootstrap_->cluster.bytes[0] = std::byte{7};
+  // Every log begins with these; who comes later is taken in by an entry.
+  for (HostNumber node = 0; plan.members > 1 && node < plan.members; ++node) {
+    bootstrap_->members.push_back(replica_of(node));
+  }
+  world.hosts[self_.node] = number;
+}
+
+SimNode::~SimNode() = default;
+
+server::GroupHost* SimNode::host() { return life_ ? life_->host.get() : nullptr; }
+
+std::string SimNode::open_work() {
+  if (state_ != State::kServing) return {};
+  for (const auto& [group, work] : life_->host->open_work()) {
+    if (const std::string text = server::describe(work); !text.empty()) {
+      return fmt::format("group {}: {}", group.value(), text);
+    }
+  }
+  const net::Budget::Usage memory = life_->services->budgets.memory.usage();
+  if (memory.waiting > 0) return fmt::format("{} requests wait for memory", memory.waiting);
+  const std::size_t held = memory.held;
+  return held == 0 ? std::string() : fmt::format("{} bytes of requests held", held);
+}
+
+SimPools& SimNode::pools() {
+  CHECK(life_ != nullptr);
+  return *life_->pools;
+}
+
+void SimNode::start() {
+  CHECK(state_ == State::kDown);
+  state_ = State::kBooting;
+  ++life_number_;
+  later(draw_between(random_, kBootLeast, kBootMost), [this] { boot(); });
+}
+
+server::GroupHostParts SimNode::parts(Life& life) {
+  CHECK(bootstrap_.has_value());
+  server::BootstrapOptions bootstrap = *bootstrap_;
+  bootstrap.node = self_.node;
+  bootstrap.incarnation = self_.incarnation;
+  raft::Options raft = plan_.raft;
+  raft.seed = random_.next();
+  raft.priority_delay_ticks = plan_.priority_step * static_cast<raft::Ticks>(number_);
+  return {.root = *life.root,
+          .bootstrap = std::move(bootstrap),
+          .make_log = server::make_segmented_log(plan_.segments),
+          .open_log = server::open_segmented_log(plan_.segments),
+          .store = *life.store,
+          .reset_store = [store = store_]() -> Result<void> {
+            *store = storage::MemoryStateStore();
+            return {};
+          },
+          .make_ports = [this, &life](GroupId) -> std::unique_ptr<server::Ports> {
+            return std::make_unique<SimPorts>(*this, life.lines++);
+          },
+          .boot_ports = *life.boot_ports,
+          .defaults = {.shards = plan_.shards},
+          .producer_sessions_max = plan_.producer_sessions_max,
+          .raft = raft,
+          .tick_us = plan_.tick_us,
+          .repair_tick_us = plan_.tick_us,
+          .clock_proof_us = plan_.clock_proof_us,
+          .replace_after_us = plan_.replace_after_us,
+          .snapshot_piece_bytes = plan_.snapshot_piece_bytes,
+          .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
+          .begin_repair = server::repair_segmented_log(plan_.segments),
+          .scrub = plan_.scrub};
+}
+
+void SimNode::join(const server::JoinOutcome& joined) {
+  CHECK(state_ == State::kBooting && !bootstrap_);
+  bootstrap_ = {
+      .groups = 0, .cluster = joined.cluster, .incarnation = {}, .members = joined.first_members};
+  self_.node = joined.node;
+  world_.hosts[self_.node] = number_;
+  later(0, [this] { boot(); });
+}
+
+void SimNode::boot() {
+  if (!bootstrap_) return watcher_.on_joining(*this);
+  life_ = std::make_unique<Life>();
+  Life& life = *life_;
+  life.root = storage::with_disk_reserve(disk_->root(), kReserveBytes);
+  life.store = std::make_unique<ScarceStore>(store_, *disk_);
+  life.pools = std::make_unique<SimPools>(
+      world_, number_,
+      SimPools::Host{
+          .later = [this](Moment delay,
+                          EventQueue::Action action) { later(delay, std::move(action)); },
+          .disk_failed = [this](std::string what) { disk_failed(std::move(what)); }},
+      pace_);
+  life.boot_ports = std::make_unique<SimPorts>(*this, life.lines++);
+  life.host = std::make_unique<server::GroupHost>(parts(life));
+  life.host->router().set_inner_client(inner_client_);
+  const auto opened = life.host->open();
+  if (disk_->crashed()) return;  // settle() sees it
+  if (!opened) {
+    const std::string why = opened.error().describe();
+    if (opened.error().code() == Errc::kIo && disk_->faults_struck() > 0) return disk_failed(why);
+    end_life(Death::kReset);
+    disk_->restart();
+    // On a new disk that is full there is no room for a directory: whoever runs it tries again.
+    const Errc want = opened.error().code();
+    if (want == Errc::kTooManyFiles || (!made_ && want == Errc::kNoSpace)) {
+      return watcher_.on_down(*this);
+    }
+    watcher_.on_refused(*this, why);
+    return;
+  }
+  made_ = true;
+  world_.tell(TraceKind::kBoot, number_, opened->groups, opened->halted, [&opened] {
+    return fmt::format("{} groups, {} halted, {} bytes of log{}", opened->groups, opened->halted,
+                       opened->log_bytes, opened->made ? ", new" : "");
+  });
+  if (opened->halted > opened->mending && disk_->faults_struck() > 0) {
+    return disk_failed("a group could not be read");
+  }
+  if (opened->halted > opened->mending) {
+    watcher_.on_refused(*this, fmt::format("{} groups are halted", opened->halted));
+  }
+  if (opened->mending > 0) watcher_.on_mending(*this, opened->mending);
+  const auto address_of = [&hosts = world_.hosts](NodeId node) {
+    return hosts.contains(node) ? std::optional(node_address(hosts.at(node))) : std::nullopt;
+  };
+  net::Budgets budgets = net::unlimited_budgets();
+  budgets.memory = net::Budget({.name = "memory", .units = plan_.memory_bytes, .bytes = true});
+  life.services = std::make_unique<server::ServiceContext>(
+      server::ServiceContext{.router = life.host->router(),
+                             .facts = {.node_id = self_.node.value()},
+                             .address_of = address_of,
+                             .access = {.reachable = true, .insecure = true},
+                             .budgets = budgets});
+  // A node whose catalogue has to be repaired talks to the others before it serves anybody.
+  if (opened->mending > 0) network_.join(number_, *this);
+  life.host->start([this] { serve(); });
+}
+
+const server::ServiceContext& SimNode::services() const { return *life_->services; }
+
+void SimNode::serve() {
+  Life& life = *life_;
+  life.server =
+      std::make_unique<SimServer>(*this, network_, *life.services,
+                                  SimServerOptions{.identity = life.host->identity(),
+                                                   .outstanding_max = plan_.outstanding_max});
+  state_ = State::kServing;
+  network_.join(number_, *this);
+  world_.note(TraceKind::kServing, number_, life_number_);
+}
+
+void SimNode::later(Moment delay, EventQueue::Action action) {
+  world_.queue.after(delay, [this, life = life_number_, moved = std::move(action)]() mutable {
+    if (life == life_number_) run(std::move(moved));
+  });
+}
+
+void SimNode::run(EventQueue::Action action) {
+  if (paused_) {
+    deferred_.push_back(std::move(action));
+    return;
+  }
+  action();
+  settle();
+}
+
+bool SimNode::lost_a_group() {
+  if (!life_ || !life_->host || disk_->faults_struck() == 0) return false;
+  return std::ranges::any_of(life_->host->replicas(), [](const server::Replica* replica) {
+    return replica->core().damaged();
+  });
+}
+
+void SimNode::settle() {
+  // A group that halts over a read that failed serves again after a start, as the runbook says.
+  if (disk_->crashed() || death_ || lost_a_group()) {
+    // After a failed write the page cache shows what may never reach the disk, so the runbook has
+    // the machine started anew (docs/operating/disk-failure.md).
+    const bool tears = random_.chance(1, 4);
+    power_cut({.data = random_.chance(1, 3) ? Survival::kNone : Survival::kRandom,
+               .names = random_.chance(1, 3) ? Survival::kNone : Survival::kRandom,
+               .tear_last_sector = tears});
+    watcher_.on_down(*this);
+  } else if (std::exchange(stopped_, false)) {
+    kill();
+    watcher_.on_down(*this);
+  } else if (life_) {
+    watcher_.on_settled(*this);
+  }
+}
+
+void SimNode::end_life(Death death) {
+  ++life_number_;
+  network_.die(number_, death);
+  deferred_.clear();
+  life_.reset();
+  death_.reset();
+  stopped_ = false;
+  paused_ = false;
+  state_ = State::kDown;
+}
+
+void SimNode::power_cut(const CrashImage& image) {
+  world_.tell(TraceKind::kCrash, number_, 1, life_number_,
+              [this] { return "power cut " + death_.value_or(""); });
+  if (state_ != State::kDown) end_life(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
+  disk_ = disk_->crash(random_.next(), image);
+  clock_.reboot(draw_between(random_, 1'000'000, 1'000'000'000), world_.now());
+}
+
+const SimDisk* SimNode::disk_of(const ReplicaId& member) const {
+  if (has(member)) return disk_.get();
+  const auto later = lost_.upper_bound(member);
+  if (later == lost_.begin() || !belongs(member, std::prev(later)->first)) return nullptr;
+  return std::prev(later)->second.get();
+}
+
+Index SimNode::proven(GroupId group) {
+  const auto copy = disk_->clone();
+  const auto root = copy->root();
+  const auto loaded = storage::load_identity(*root);
+  const auto identity = loaded.value_or(std::nullopt);
+  if (!identity) return {};
+  const auto images = root->open_directory(storage::kImagesDirectoryName);
+  auto directory = images ? (*images)->open_directory(server::group_directory_name(group))
+                          : std::unexpected(images.error());
+  if (!directory) return {};
+  SimPorts ports(*this, 0);
+  const server::Checkpoints checkpoints(group, storage::group_incarnation(identity->cluster, group),
+                                        *store_, *std::move(directory), ports);
+  const auto evidence = checkpoints.evidence();
+  return evidence ? evidence->index : Index();
+}
+
+void SimNode::wipe(Comeback comeback) {
+  world_.tell(TraceKind::kCrash, number_, 3, life_number_, [] { return "its disk is lost"; });
+  if (state_ != State::kDown) {
+    end_life(random_.chance(1, 2) ? Death::kSilent : Death::kReset);
+    clock_.reboot(draw_between(random_, 1'000'000, 1'000'000'000), world_.now());
+  }
+  auto lost = std::exchange(disk_, std::make_unique<SimDisk>(plan_.disk));
+  made_ = false;
+  images_struck_ = false;
+  lose_state_store();
+  if (comeback == Comeback::kSameMember) return;
+  lost_.emplace(self_, std::move(lost));
+  self_ = replica_of(number_, lost_.size());
+  if (comeback == Comeback::kAnotherMember) return;
+  self_.node = NodeId(0);
+  bootstrap_.reset();
+}
+
+SimNode::Copy SimNode::copy() const {
+  CHECK(state_ == State::kDown);
+  return {.disk = disk_->clone(), .store = *store_};
+}
+
+void SimNode::put_back(const Copy& copy) {
+  CHECK(state_ == State::kDown);
+  disk_ = copy.disk->clone();
+  *store_ = copy.store;
+}
+
+void SimNode::kill() {
+  CHECK(state_ != State::kDown);
+  world_.tell(TraceKind::kCrash, number_, 0, life_number_, [] { return "process ends"; });
+  end_life(Death::kReset);
+  disk_->restart();
+}
+
+void SimNode::stop() {
+  if (state_ != State::kServing || paused_ || life_->stopping) return;
+  life_->stopping = true;
+  world_.note(TraceKind::kCrash, number_, 2, life_number_);
+  life_->server->drain();
+  life_->host->stop([this] { stopped_ = true; });
+  // The process does not wait for ever.
+  later(kStopMax, [this] { stopped_ = true; });
+}
+
+void SimNode::pause() {
+  if (state_ == State::kDown) return;
+  world_.note(TraceKind::kPause, number_, 1);
+  paused_ = true;
+}
+
+void SimNode::resume() {
+  if (!paused_) return;
+  world_.note(TraceKind::kPause, number_, 0);
+  paused_ = false;
+  for (EventQueue::Action& action : std::exchange(deferred_, {})) later(0, std::move(action));
+}
+
+void SimNode::set_pace(const DiskPace& pace) {
+  pace_ = pace;
+  if (life_) life_->pools->set_pace(pace);
+}
+
+void SimNode::send(const net::PeerMessage& message) {
+  watcher_.on_send(*this, message);
+  if (const auto* const raft = std::get_if<raft::Message>(&message.body)) {
+    world_.tell(TraceKind::kSend, number_, message.group.value(), raft->body.index(), [&] {
+      return fmt::format("group {}: {}", message.group.value(), raft::describe(*raft));
+    });
+  }
+  net::EncodedPeerMessage encoded = net::encode_peer_message(message);
+  for (const Payload& payload : encoded.payload) {
+    const Bytes bytes = payload.bytes();
+    encoded.head.insert(encoded.head.end(), bytes.begin(), bytes.end());
+  }
+  // To the node, whoever it is by now.
+  const bool sent = network_.send_message(number_, world_.hosts.at(message.to().node),
+                                          std::move(encoded.head), kind_of(message));
+  // As where a connection breaks: now and then, and a while later.
+  if (sent || !draw_chance(random_, kUnreachableRate)) return;
+  later(draw_between(random_, 0, kUnreachableMost), [this, to = message.to()] {
+    if (host() != nullptr) host()->unreachable(to.node);
+  });
+}
+
+void SimNode::on_message(std::vector<std::byte> bytes) {
+  run([this, moved = std::move(bytes)] {
+    net::MessageReader& reader = reader_;
+    auto received = reader.next();
+    for (Bytes rest(moved); !rest.empty() && received;) {
+      const std::span<std::byte> room = reader.prepare();
+      const std::size_t count = std::min(room.size(), rest.size());
+      std::memcpy(room.data(), rest.data(), count);
+      reader.commit(count);
+      rest = rest.subspan(count);
+      received = reader.next();
+    }
+    // What fails its checksum ends the connection between nodes, and with it the message.
+    if (!received || !*received || !reader.at_boundary()) {
+      reader = net::MessageReader(net::kPeerLimits);
+      return;
+    }
+    auto message = net::decode_peer_message((*received)->header, (*received)->payload);
+    if (message) life_->host->receive(std::move(*message));
+  });
+}
+
+void SimNode::disk_failed(std::string text) {
+  for (const Errc shortage : {Errc::kTooManyFiles, Errc::kNoSpace}) {
+    if (!text.contains(errc_name(shortage))) continue;
+    world_.violate(Verdict::kSafety,
+                   fmt::format("node {} takes a shortage for a failed disk: {}", number_, text));
+  }
+  if (!death_) death_ = std::move(text);
+}
+
+void SimNode::report(server::Severity severity, const std::string& text) {
+  world_.tell(TraceKind::kReport, number_, static_cast<std::uint64_t>(severity), text_hash(text),
+              [&text] { return text; });
+}
+
+void SimNode::on_stream_opened(StreamNumber stream) {
+  run([this, stream] {
+    if (!life_->server) return network_.close(number_, stream);
+    life_->server->open(stream);
+  });
+}
+
+void SimNode::on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) {
+  run([this, stream, moved = std::move(bytes)] {
+    if (life_->server) life_->server->receive(stream, moved);
+  });
+}
+
+void SimNode::on_stream_closed(StreamNumber stream) {
+  run([this, stream] {
+    if (life_->server) life_->server->close(stream);
+  });
+}
+
+}  // namespace lignum::jepsen

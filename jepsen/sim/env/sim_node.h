@@ -1,0 +1,252 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/env/sim_env.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "net/peer/peer_message.h"
+#include "net/peer/raft_codec.h"
+#include "net/peer/snapshot_messages.h"
+#include "net/wire/message.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/options.h"
+#include "server/base/env.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/host/group_files.h"
+#include "server/group/host/group_host.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
+#include "server/replica/clocks.h"
+#include "server/replica/repair/log_scrubber.h"
+#include "server/replica/snapshot/snapshot_sender.h"
+#include "server/service/dispatch.h"
+#include "server/state/shard/producer_table.h"
+#include "storage/io/file.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::jepsen {
+
+class SimServer;
+
+// The settings of a node. The limits are small, so that much happens in a short run.
+struct NodePlan {
+  std::uint32_t data_groups = 2;
+  std::uint32_t shards = 2;
+  server::SegmentStoreOptions segments;
+  DiskPace pace;
+  SimDiskOptions disk{.capacity_bytes = std::uint64_t{1} << 30, .keeps_calls = false};
+  // Number of nodes that the cluster starts with. Each one is a voter of every group. Others join.
+  std::uint32_t members = 1;
+  raft::Options raft;
+  // Each node waits this much longer than the previous one before it campaigns.
+  raft::Ticks priority_step = 0;
+  std::int64_t tick_us = 50'000;
+  std::size_t snapshot_piece_bytes = net::kSnapshotPieceBytes;
+  std::uint64_t snapshot_bytes_per_second = server::TransferPace::kBytesPerSecond;
+  server::ScrubPace scrub;
+  // See Placer.
+  std::int64_t replace_after_us = 600'000'000;
+  // See ConfirmedClock::kProofUs.
+  std::int64_t clock_proof_us = server::ConfirmedClock::kProofUs;
+  // Limit for the producer sessions of a shard.
+  std::size_t producer_sessions_max = server::ProducerTable::kSessionsMax;
+  // Limit for the requests of one connection without a reply.
+  std::size_t outstanding_max = 4096;
+  // The size of the memory pool.
+  std::size_t memory_bytes = std::size_t{256} << 20;
+};
+
+class SimNode;
+
+// Observes the nodes. Called from events of a node, never during calls of its host, except for
+// on_send.
+class NodeWatcher {
+ public:
+  virtual ~NodeWatcher() = default;
+  // Something ran on the node, so its state may have changed.
+  virtual void on_settled(SimNode& node) = 0;
+  // The node sends a message. Called during a call of its host, so it must not change anything.
+  virtual void on_send(SimNode& node, const net::PeerMessage& message) = 0;
+  // The node went down by itself, because its disk died or failed. Not called after calls such as
+  // kill().
+  virtual void on_down(SimNode& node) = 0;
+  // The node refused to start and is down, or some of its groups refused and stay closed.
+  virtual void on_refused(SimNode& node, const std::string& why) = 0;
+  // The node starts and must first repair `groups` of its logs from other nodes.
+  virtual void on_mending(SimNode& node, std::size_t groups) = 0;
+  // The node starts without an identity. It goes on when join() is called.
+  virtual void on_joining(SimNode& node) = 0;
+};
+
+// A complete node in a simulated world: the real host, groups, logs and services, over a simulated
+// disk, clock, network and thread pools.
+//
+//      start            serving                     power cut, kill, disk_failed, stop
+//   kDown --> kBooting ---------> kServing --------------------------------------------> kDown
+//                 \------------------------------------------------------------------------^
+//
+// Owned by a Run. A node has several lives; each one corresponds to a process. A life ends with a
+// crash, and its timers, tasks and disk work are dropped. The disk stays, as the crash left it, and
+// so does the state store, whose writes are durable at once, like synced writes of LevelDB. While a
+// node is paused, everything waits until it resumes.
+//
+// A node that loses its disk becomes another member, because it has forgotten what it promised.
+class SimNode final : public StreamUser {
+ public:
+  enum class State : std::uint8_t { kDown, kBooting, kServing };
+  // The identity of a node after its disk is lost. kAnotherNode: the one that it gets when it
+  // joins. kSameMember is a mistake, for tests of the checks.
+  enum class Comeback : std::uint8_t { kAnotherMember, kAnotherNode, kSameMember };
+
+  // All references must outlive the node. `number` is also its host number in the network.
+  SimNode(World& world, SimNetwork& network, HostNumber number, const NodePlan& plan,
+          NodeWatcher& watcher);
+  ~SimNode() override;
+  SimNode(const SimNode&) = delete;
+  SimNode& operator=(const SimNode&) = delete;
+
+  [[nodiscard]] HostNumber number() const { return number_; }
+  // Its current identity. Its replicas have the same one, except for those that came later.
+  [[nodiscard]] ReplicaId self() const { return self_; }
+  // False: it has to join first, and only its incarnation is known.
+  [[nodiscard]] bool has_identity() const { return bootstrap_.has_value(); }
+  // The replica is, or was, on the present disk of this node.
+  [[nodiscard]] bool has(const ReplicaId& replica) const { return belongs(replica, self_); }
+  [[nodiscard]] const NodePlan& plan() const { return plan_; }
+  [[nodiscard]] State state() const { return state_; }
+  [[nodiscard]] bool paused() const { return paused_; }
+  // Null while the node is down.
+  [[nodiscard]] server::GroupHost* host();
+  // For requests that take no connection. Precondition: it serves.
+  [[nodiscard]] const server::ServiceContext& services() const;
+  [[nodiscard]] SimDisk& disk() { return *disk_; }
+  [[nodiscard]] const SimDisk& disk() const { return *disk_; }
+  // Returns the disk of a current or former member of this node; for a former one, as it was when
+  // it was lost. Null for other members.
+  [[nodiscard]] const SimDisk* disk_of(const ReplicaId& member) const;
+  // Returns the newest entry of a group's log that a checkpoint or an image proves to have been
+  // flushed.
+  [[nodiscard]] Index proven(GroupId group);
+  [[nodiscard]] std::uint64_t lives() const { return life_number_; }
+
+  // Records that images on its disk were damaged.
+  void note_images_struck() { images_struck_ = true; }
+  [[nodiscard]] bool images_struck() const { return images_struck_; }
+  // Its disk has a data directory.
+  [[nodiscard]] bool has_data() const { return made_; }
+  // The open work of one group: "group 1: 3 reads parked". Empty if there is none, or if the node
+  // does not serve.
+  [[nodiscard]] std::string open_work();
+  // For work on the data directory while the node is down.
+  [[nodiscard]] storage::StateStore& store() { return *store_; }
+
+  // Lets its later lives ask other nodes.
+  void set_inner_client(server::Router::InnerClient client) { inner_client_ = std::move(client); }
+  // The cluster has taken it in.
+  void join(const server::JoinOutcome& joined);
+  // Actions on the node. start() is for a node that is down, power_cut() and wipe() for any node,
+  // the others for a node that is not down.
+  void start();
+  void power_cut(const CrashImage& image);
+  // Replaces its disk by an empty one.
+  void wipe(Comeback comeback);
+  void kill();
+  // Starts an orderly shutdown. The node is down when it has completed.
+  void stop();
+  void pause();
+  void resume();
+  void set_pace(const DiskPace& pace);
+  SimClock& clock() { return clock_; }
+  // A copy of its data directory. The node must have been stopped.
+  struct Copy {
+    std::unique_ptr<SimDisk> disk;
+    storage::MemoryStateStore store;
+  };
+  [[nodiscard]] Copy copy() const;
+  void put_back(const Copy& copy);
+  // Deletes the state store, as if LevelDB were damaged at the next start.
+  void lose_state_store() { *store_ = storage::MemoryStateStore(); }
+
+  // Used by its ports and its server.
+  [[nodiscard]] server::Now clocks() const { return clock_.read(world_.now()); }
+  [[nodiscard]] Moment delay_until(std::int64_t monotonic_us) const {
+    return clock_.delay_until(monotonic_us, world_.now());
+  }
+  // Runs `action` after `delay`, in this life and while the node is not paused.
+  void later(Moment delay, EventQueue::Action action);
+  [[nodiscard]] SimPools& pools();
+  void send(const net::PeerMessage& message);
+  void disk_failed(std::string text);
+  void report(server::Severity severity, const std::string& text);
+
+  void on_stream_opened(StreamNumber stream) override;
+  void on_stream_bytes(StreamNumber stream, std::vector<std::byte> bytes) override;
+  void on_stream_closed(StreamNumber stream) override;
+  void on_message(std::vector<std::byte> bytes) override;
+
+ private:
+  struct Life;
+
+  void boot();
+  void serve();
+  // Runs an action of this life now, or when the node resumes.
+  void run(EventQueue::Action action);
+  // Called after everything that ran on the node. Ends the life if the node has died.
+  void settle();
+  // A disk error has halted one of its groups.
+  [[nodiscard]] bool lost_a_group();
+  void end_life(Death death);
+  [[nodiscard]] server::GroupHostParts parts(Life& life);
+  // A replica that a node gets later has a higher incarnation than the node.
+  [[nodiscard]] static bool belongs(const ReplicaId& replica, const ReplicaId& node) {
+    return replica.node == node.node && replica.incarnation >= node.incarnation;
+  }
+
+  World& world_;
+  SimNetwork& network_;
+  const HostNumber number_;
+  const NodePlan plan_;
+  NodeWatcher& watcher_;
+  Random random_;
+  ReplicaId self_;
+  // What its data directory is made of.
+  std::optional<server::BootstrapOptions> bootstrap_;
+  std::unique_ptr<SimDisk> disk_;
+  bool made_ = false;
+  bool images_struck_ = false;
+  // The disks of its former members.
+  std::map<ReplicaId, std::unique_ptr<SimDisk>> lost_;
+  std::shared_ptr<storage::MemoryStateStore> store_;
+  SimClock clock_;
+  DiskPace pace_;
+  // For messages from other nodes, which arrive complete or not at all.
+  net::MessageReader reader_{net::kPeerLimits};
+  State state_ = State::kDown;
+  bool paused_ = false;
+  std::deque<EventQueue::Action> deferred_;
+  std::uint64_t life_number_ = 0;
+  server::Router::InnerClient inner_client_;
+  std::unique_ptr<Life> life_;
+  std::optional<std::string> death_;
+  bool stopped_ = false;
+};
+
+// Returns the identity of a node as a member after it has lost this many disks.
+[[nodiscard]] ReplicaId replica_of(HostNumber node, std::size_t disks_lost = 0);
+
+// Converts a node to its host:port, and back. Empty for other addresses.
+[[nodiscard]] std::string node_address(HostNumber node);
+[[nodiscard]] std::optional<HostNumber> node_of_address(const std::string& address);
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,177 @@
+#include "jepsen/sim/env/sim_server.h"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <memory>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/budget.h"
+#include "net/wire/message.h"
+#include "net/wire/rpc_session.h"
+#include "net/wire/server_session.h"
+#include "net/wire/session.h"
+#include "net/wire/session_account.h"
+#include "raft/base/payload.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+net::ServerSession::Options session_options(const SimServerOptions& options,
+                                            const net::Budgets& budgets) {
+  net::ServerSession::Options session;
+  session.budgets = budgets;
+  session.outstanding_max = options.outstanding_max;
+  wire::HelloReply& hello = session.hello;
+  hello.set_protocol_version(net::kProtocolVersion);
+  hello.set_cluster_id(options.identity.cluster.bytes.data(),
+                       options.identity.cluster.bytes.size());
+  hello.set_node_id(options.identity.node.value());
+  hello.set_server_version("simulated");
+  hello.set_message_bytes_max(static_cast<std::uint32_t>(session.limits.message_bytes_max));
+  hello.set_batch_bytes_max(kBatchBytesMax);
+  hello.set_record_bytes_max(kRecordBytesMax);
+  return session;
+}
+
+}  // namespace
+
+SimServer::SimServer(SimNode& node, SimNetwork& network, const server::ServiceContext& services,
+                     const SimServerOptions& options)
+    : node_(node),
+      network_(network),
+      services_(services),
+      shared_(session_options(options, services.budgets), *this) {
+  node_.later(kTick, [this] { tick(); });
+}
+
+// A session that is destroyed returns its grants, which wakes others.
+SimServer::~SimServer() {
+  for (const auto& [stream, connection] : connections_) connection->session->close();
+}
+
+void SimServer::open(StreamNumber stream) {
+  auto connection = std::make_shared<Connection>();
+  // Three accounts, so that connections both share and compete.
+  const net::ConnectionFacts facts{.peer = std::to_string(stream % 3)};
+  connection->session =
+      std::make_unique<net::RpcSession>(shared_, facts, [this, stream] { pump_later(stream); });
+  static_cast<void>(connection->session->on_tick(node_.clocks().monotonic_us));
+  connections_.insert_or_assign(stream, std::move(connection));
+}
+
+void SimServer::receive(StreamNumber stream, Bytes bytes) {
+  const auto found = connections_.find(stream);
+  if (found == connections_.end()) return;
+  found->second->unread.insert(found->second->unread.end(), bytes.begin(), bytes.end());
+  pump(stream);
+}
+
+void SimServer::close(StreamNumber stream) { connections_.erase(stream); }
+
+void SimServer::drain() {
+  std::vector<StreamNumber> streams;
+  for (const auto& [stream, connection] : connections_) {
+    connection->session->drain();
+    streams.push_back(stream);
+  }
+  for (const StreamNumber stream : streams) pump(stream);
+}
+
+void SimServer::feed(Connection& connection) {
+  if (connection.unread.empty() || !connection.session->wants_read()) return;
+  const std::span<std::byte> room = connection.session->prepare();
+  const std::size_t count = std::min(room.size(), connection.unread.size());
+  std::memcpy(room.data(), connection.unread.data(), count);
+  connection.session->commit(count);
+  connection.unread.erase(connection.unread.begin(),
+                          connection.unread.begin() + static_cast<std::ptrdiff_t>(count));
+}
+
+void SimServer::pump(StreamNumber stream) {
+  const auto found = connections_.find(stream);
+  if (found == connections_.end()) return;
+  const ConnectionPtr connection = found->second;
+  bool busy = true;
+  while (busy) {
+    const std::size_t unread = connection->unread.size();
+    feed(*connection);
+    const bool more = connection->session->advance();
+    const bool at_bound = !connection->session->wants_read();
+    flush(stream, *connection);
+    const bool lifted = at_bound && connection->session->wants_read();
+    busy = more || lifted || connection->unread.size() != unread;
+  }
+  if (connection->session->finished()) {
+    connections_.erase(stream);
+    network_.close(node_.number(), stream);
+  }
+}
+
+void SimServer::pump_later(StreamNumber stream) {
+  const auto found = connections_.find(stream);
+  if (found == connections_.end() || std::exchange(found->second->pump_posted, true)) return;
+  // After what else this event has to say.
+  node_.later(0, [this, stream, weak = std::weak_ptr(found->second)] {
+    if (const ConnectionPtr still = weak.lock()) {
+      still->pump_posted = false;
+      pump(stream);
+    }
+  });
+}
+
+net::Identity SimServer::identify(const net::RequestContext& context) const {
+  return {.name = context.peer};
+}
+
+void SimServer::handle(const net::RequestContext& context, wire::Request request, Payload payload,
+                       net::Reply reply) {
+  server::dispatch(services_,
+                   {.request = std::move(request),
+                    .payload = std::move(payload),
+                    .caller = {.address = context.peer},
+                    .memory = context.memory},
+                   [reply = std::move(reply)](server::Answer answer) mutable {
+                     reply(std::move(answer.response), std::move(answer.payload));
+                   });
+}
+
+void SimServer::flush(StreamNumber stream, Connection& connection) {
+  std::vector<std::byte> bytes;
+  std::array<Bytes, 16> pieces;
+  while (const std::size_t count = connection.session->output(pieces)) {
+    std::size_t total = 0;
+    for (const Bytes& piece : std::span(pieces).first(count)) {
+      bytes.insert(bytes.end(), piece.begin(), piece.end());
+      total += piece.size();
+    }
+    connection.session->sent(total);
+  }
+  if (!bytes.empty()) network_.send(node_.number(), stream, std::move(bytes));
+}
+
+void SimServer::tick() {
+  std::vector<StreamNumber> stalled;
+  for (const auto& [stream, connection] : connections_) {
+    if (connection->session->on_tick(node_.clocks().monotonic_us)) stalled.push_back(stream);
+  }
+  for (const StreamNumber stream : stalled) {
+    connections_.erase(stream);
+    network_.close(node_.number(), stream);
+  }
+  node_.later(kTick, [this] { tick(); });
+}
+
+}  // namespace lignum::jepsen

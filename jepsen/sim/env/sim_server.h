@@ -1,0 +1,72 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "net/wire/rpc_session.h"
+#include "net/wire/server_session.h"
+#include "net/wire/session_account.h"
+#include "raft/base/payload.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::jepsen {
+
+class SimNode;
+
+struct SimServerOptions {
+  storage::NodeIdentity identity;
+  std::size_t outstanding_max = 4096;
+};
+
+// The server connections of a simulated node: passes bytes between the simulated network and the
+// real session of each connection, as net/rpc/connection.h does with sockets.
+class SimServer final : private net::RequestHandler {
+ public:
+  static constexpr Moment kTick = 1'000'000;
+
+  // All references must outlive the server.
+  SimServer(SimNode& node, SimNetwork& network, const server::ServiceContext& services,
+            const SimServerOptions& options);
+  ~SimServer() override;
+  SimServer(const SimServer&) = delete;
+  SimServer& operator=(const SimServer&) = delete;
+
+  void open(StreamNumber stream);
+  void receive(StreamNumber stream, Bytes bytes);
+  void close(StreamNumber stream);
+  // Accepts no new requests; open ones still get their replies.
+  void drain();
+
+ private:
+  struct Connection {
+    std::unique_ptr<net::Session> session;
+    // Bytes that arrived while the session did not read.
+    std::vector<std::byte> unread;
+    bool pump_posted = false;
+  };
+  using ConnectionPtr = std::shared_ptr<Connection>;
+
+  [[nodiscard]] net::Identity identify(const net::RequestContext& context) const override;
+  void handle(const net::RequestContext& context, wire::Request request, Payload payload,
+              net::Reply reply) override;
+  void pump_later(StreamNumber stream);
+  static void feed(Connection& connection);
+  void pump(StreamNumber stream);
+  void flush(StreamNumber stream, Connection& connection);
+  void tick();
+
+  SimNode& node_;
+  SimNetwork& network_;
+  const server::ServiceContext& services_;
+  net::RpcSession::Shared shared_;
+  std::map<StreamNumber, ConnectionPtr> connections_;
+};
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,123 @@
+#include "jepsen/sim/env/world.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstdint>
+#include <cstdio>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/random.h"
+
+namespace lignum::jepsen {
+
+void EventQueue::at(Moment when, Action action) {
+  CHECK(heap_.size() < kWaitingMax);
+  std::uint32_t slot = 0;
+  if (free_slots_.empty()) {
+    slot = static_cast<std::uint32_t>(slots_.size());
+    slots_.push_back(std::move(action));
+  } else {
+    slot = free_slots_.back();
+    free_slots_.pop_back();
+    slots_[slot] = std::move(action);
+  }
+  heap_.push_back({.when = std::max(when, now_), .sequence = sequence_++, .slot = slot});
+  std::ranges::push_heap(heap_, std::greater<>{});
+}
+
+bool EventQueue::step() {
+  if (heap_.empty()) return false;
+  std::ranges::pop_heap(heap_, std::greater<>{});
+  const Due due = heap_.back();
+  heap_.pop_back();
+  now_ = due.when;
+  ++steps_;
+  // Out of its slot first: it may ask for further events.
+  Action action = std::exchange(slots_[due.slot], nullptr);
+  free_slots_.push_back(due.slot);
+  action();
+  return true;
+}
+
+std::optional<Moment> EventQueue::next() const {
+  if (heap_.empty()) return std::nullopt;
+  return heap_.front().when;
+}
+
+namespace {
+
+std::string_view name_of(TraceKind kind) {
+  constexpr std::array<std::string_view, 15> kNames = {
+      "boot",    "serving", "crash", "pause",  "disk",  "packet", "stream", "fault",
+      "outcome", "commit",  "role",  "report", "phase", "rare",   "send"};
+  return kNames.at(static_cast<std::size_t>(kind));
+}
+
+std::uint64_t mixed(std::uint64_t hash, std::uint64_t word) {
+  hash = std::rotl(hash ^ word, 27) * 0x9FB21C651E98DF25ULL;
+  return hash ^ (hash >> 32);
+}
+
+}  // namespace
+
+void Trace::mix(const Event& event) {
+  hash_ = mixed(hash_, static_cast<std::uint64_t>(event.at));
+  hash_ = mixed(hash_, (std::uint64_t{event.who} << 8) | static_cast<std::uint64_t>(event.kind));
+  hash_ = mixed(hash_, event.a);
+  hash_ = mixed(hash_, event.b);
+}
+
+void Trace::note(const Event& event, const std::function<std::string()>& text) {
+  mix(event);
+  if (out_ == nullptr) return;
+  fmt::print(out_, "{:>5}.{:06} {:>3} {:<8} {}\n", event.at / net::kSecond, event.at % net::kSecond,
+             event.who, name_of(event.kind), text());
+}
+
+std::uint64_t text_hash(std::string_view text) {
+  std::uint64_t hash = 0xCBF29CE484222325ULL;
+  for (const char character : text) {
+    hash = (hash ^ static_cast<unsigned char>(character)) * 0x100000001B3ULL;
+  }
+  return hash;
+}
+
+std::string_view verdict_name(Verdict verdict) {
+  switch (verdict) {
+    case Verdict::kClean:
+      return "clean";
+    case Verdict::kSafety:
+      return "safety";
+    case Verdict::kLiveness:
+      return "liveness";
+    case Verdict::kCrash:
+      return "crash";
+  }
+  return "?";
+}
+
+void World::violate(Verdict verdict, std::string what) {
+  tell(TraceKind::kPhase, 0, static_cast<std::uint64_t>(verdict), 0,
+       [&what] { return "VIOLATION: " + what; });
+  if (!breach_) breach_ = {.verdict = verdict, .at = now(), .what = std::move(what)};
+}
+
+Moment draw_between(Random& random, Moment least, Moment most) {
+  CHECK(least <= most);
+  return least + static_cast<Moment>(random.below(static_cast<std::uint64_t>(most - least) + 1));
+}
+
+bool draw_chance(Random& random, std::uint32_t per_million) {
+  return per_million > 0 && random.chance(per_million, 1'000'000);
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,236 @@
+#pragma once
+
+// What everything in a simulation shares: virtual time and its events, the trace, and the clocks of
+// the machines.
+
+#include <cstddef>
+#include <cstdint>
+#include <cstdio>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/monotonic_time.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+
+namespace lignum::jepsen {
+
+using Moment = net::Moment;
+
+// The events of a simulated world, and its virtual time.
+//
+// Events run one at a time, ordered by (time, sequence). Events with the same time run in the order
+// in which they were added, so the same calls give the same run. Nothing waits: each step moves the
+// time to the next event. Owned by a World; one thread.
+class EventQueue {
+ public:
+  using Action = std::move_only_function<void()>;
+
+  // Limit for the waiting events (CHECKed). If it is reached, an event creates new ones endlessly.
+  static constexpr std::size_t kWaitingMax = std::size_t{1} << 22;
+
+  // Microseconds since the start of the world.
+  [[nodiscard]] Moment now() const { return now_; }
+  // Runs `action` at `when`. If that has passed, runs it now, after all events that wait for this
+  // moment.
+  void at(Moment when, Action action);
+  void after(Moment delay, Action action) { at(now_ + delay, std::move(action)); }
+
+  // Runs the next event. Returns false if no event is left.
+  bool step();
+  // When the next event is due.
+  [[nodiscard]] std::optional<Moment> next() const;
+  // Events run so far.
+  [[nodiscard]] std::uint64_t steps() const { return steps_; }
+
+ private:
+  // The heap has small values that are cheap to move; the actions stay in their slots.
+  struct Due {
+    Moment when = 0;
+    std::uint64_t sequence = 0;
+    std::uint32_t slot = 0;
+    friend bool operator>(const Due& a, const Due& b) {
+      return a.when != b.when ? a.when > b.when : a.sequence > b.sequence;
+    }
+  };
+
+  Moment now_ = 0;
+  std::uint64_t sequence_ = 0;
+  std::uint64_t steps_ = 0;
+  std::vector<Due> heap_;
+  std::vector<Action> slots_;
+  std::vector<std::uint32_t> free_slots_;
+};
+
+using Moment = net::Moment;
+
+enum class TraceKind : std::uint8_t {
+  kBoot,     // a node opens its data directory
+  kServing,  // a node starts to serve
+  kCrash,    // power loss, kill or shutdown
+  kPause,    // a node is paused or resumed
+  kDisk,     // a piece of disk work ran
+  kPacket,   // bytes arrived at an end of a stream, or a message at a node
+  kStream,   // a stream was opened or has ended
+  kFault,    // a fault begins or ends
+  kOutcome,  // a client's operation ended
+  kCommit,   // a replica applied an entry
+  kRole,     // a replica changed its role
+  kReport,   // a message for a node's operator
+  kPhase,    // the run enters its next phase
+  kRare,     // a rare path was taken on purpose
+  kSend,     // a node sends a Raft message to another one
+};
+
+// The trace of a run: a hash of all its events, and optionally their text.
+//
+// Every event is recorded with a few numbers, which are mixed into the hash. Two runs with equal
+// hashes had the same events in the same order at the same times, which proves that the simulation
+// is deterministic. Text is created only if it is written somewhere.
+class Trace {
+ public:
+  // `out` gets the text and must outlive the trace. Null: no text.
+  explicit Trace(std::FILE* out) : out_(out) {}
+
+  struct Event {
+    TraceKind kind;
+    Moment at = 0;
+    std::uint32_t who = 0;
+    std::uint64_t a = 0;
+    std::uint64_t b = 0;
+  };
+  // `text` is called only if there is an output for text.
+  void note(const Event& event, const std::function<std::string()>& text);
+  void note(const Event& event) { mix(event); }
+
+  [[nodiscard]] std::uint64_t hash() const { return hash_; }
+  [[nodiscard]] bool read() const { return out_ != nullptr; }
+
+ private:
+  void mix(const Event& event);
+
+  std::FILE* const out_;
+  std::uint64_t hash_ = 0xCBF29CE484222325ULL;
+};
+
+// A stable hash of text, for the numbers of an event.
+[[nodiscard]] std::uint64_t text_hash(std::string_view text);
+
+// The result of a run. The numbers are exit codes of `jepsen sim` (docs/testing.md). A crash of the
+// simulator itself is detected by its parent process.
+enum class Verdict : std::uint8_t {
+  kClean = 0,
+  kSafety = 3,    // a promise was broken
+  kLiveness = 4,  // everything was healed, but the cluster did not recover in time
+  kCrash = 5,     // a CHECK or a signal
+};
+
+[[nodiscard]] std::string_view verdict_name(Verdict verdict);
+
+// A broken promise, which ends the run.
+struct Breach {
+  Verdict verdict = Verdict::kSafety;
+  Moment at = 0;
+  std::string what;
+};
+
+// The state that all parts of a simulated run share: virtual time, random numbers, trace, and
+// result.
+//
+// Owned by a Run; one thread. The parts (nodes, clients, network, faults) hold a reference and must
+// not outlive it. Random numbers come from named streams of one seed, so drawing more from one
+// stream does not change the others.
+class World {
+ public:
+  // `story` gets the trace as text. Null: no text.
+  World(std::uint64_t seed, std::FILE* story) : trace(story), seed_(seed) {}
+
+  EventQueue queue;
+  Trace trace;
+  // Number of injected faults of each kind.
+  std::map<std::string_view, std::uint64_t> faults;
+  // The number in the network of every node that ever was a member.
+  std::map<NodeId, std::uint32_t> hosts;
+
+  [[nodiscard]] Moment now() const { return queue.now(); }
+  [[nodiscard]] std::uint64_t seed() const { return seed_; }
+  // Returns an independent stream of random numbers. Equal names give equal streams.
+  [[nodiscard]] Random stream(std::string_view name) const { return Random(seed_, name); }
+
+  // Ends the run with a breach. Only the first one counts, because later ones may be its
+  // consequences.
+  void violate(Verdict verdict, std::string what);
+  [[nodiscard]] const std::optional<Breach>& breach() const { return breach_; }
+
+  void note(TraceKind kind, std::uint32_t who, std::uint64_t a = 0, std::uint64_t b = 0) {
+    trace.note({.kind = kind, .at = now(), .who = who, .a = a, .b = b});
+  }
+  template <class Text>
+  void tell(TraceKind kind, std::uint32_t who, std::uint64_t a, std::uint64_t b, Text text) {
+    const Trace::Event event{.kind = kind, .at = now(), .who = who, .a = a, .b = b};
+    if (trace.read()) {
+      trace.note(event, text);
+    } else {
+      trace.note(event);
+    }
+  }
+
+ private:
+  const std::uint64_t seed_;
+  std::optional<Breach> breach_;
+};
+
+// Uniform in [least, most], which must not be empty.
+[[nodiscard]] Moment draw_between(Random& random, Moment least, Moment most);
+// True `per_million` times out of a million.
+[[nodiscard]] bool draw_chance(Random& random, std::uint32_t per_million);
+
+// The two clocks of a simulated node. They can run fast or slow, and the wall clock can jump.
+class SimClock {
+ public:
+  // The start of the wall clock: 2023-11-14.
+  static constexpr std::int64_t kEpochUs = 1'700'000'000'000'000;
+
+  [[nodiscard]] server::Now read(Moment now) const {
+    return {.wall_us = kEpochUs + wall_offset_ + monotonic(now), .monotonic_us = monotonic(now)};
+  }
+  // Returns the time until the monotonic clock shows `due`, at its current rate. 0 if that has
+  // passed.
+  [[nodiscard]] Moment delay_until(std::int64_t due, Moment now) const {
+    const std::int64_t left = due - monotonic(now);
+    if (left <= 0) return 0;
+    return left * kMillion / (kMillion + drift_ppm_) + 1;
+  }
+  // From now on the clocks run too fast by `ppm` parts per million; must be above -1,000,000.
+  void set_drift(std::int64_t ppm, Moment now) {
+    base_ = monotonic(now);
+    since_ = now;
+    drift_ppm_ = ppm;
+  }
+  void jump_wall(std::int64_t by_us) { wall_offset_ += by_us; }
+  // The machine restarts: the monotonic clock starts at any value, the wall clock continues.
+  void reboot(std::int64_t monotonic_us, Moment now) {
+    wall_offset_ += monotonic(now) - monotonic_us;
+    base_ = monotonic_us;
+    since_ = now;
+  }
+
+ private:
+  static constexpr std::int64_t kMillion = 1'000'000;
+  [[nodiscard]] std::int64_t monotonic(Moment now) const {
+    const std::int64_t passed = now - since_;
+    return base_ + passed + passed * drift_ppm_ / kMillion;
+  }
+
+  std::int64_t base_ = 1'000'000;
+  Moment since_ = 0;
+  std::int64_t drift_ppm_ = 0;
+  std::int64_t wall_offset_ = 0;
+};
+
+}  // namespace lignum::jepsen

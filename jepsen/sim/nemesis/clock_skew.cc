@@ -1,0 +1,75 @@
+#include "jepsen/sim/nemesis/clock_skew.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/random.h"
+
+namespace lignum::jepsen {
+
+AstrayClocks::AstrayClocks(World& world, std::vector<SimNode*> nodes, const AstrayPlan& plan)
+    : world_(world),
+      nodes_(std::move(nodes)),
+      plan_(plan),
+      random_(world.stream("astray clocks")) {}
+
+void AstrayClocks::set_always_wrong() {
+  for (std::size_t i = 0; i < plan_.always; ++i) {
+    ++world_.faults["wall clock always wrong"];
+    nodes_[i]->clock().jump_wall(draw_distance());
+  }
+}
+
+void AstrayClocks::begin() {
+  striking_ = plan_.every > 0;
+  plan_next();
+  if (plan_.down_for == 0) return;
+  world_.queue.after(plan_.down_at, [this] {
+    if (striking_) stop_all();
+  });
+}
+
+void AstrayClocks::plan_next() {
+  if (!striking_) return;
+  world_.queue.after(draw_between(random_, plan_.every / 2, plan_.every * 3 / 2), [this] {
+    if (!striking_) return;
+    strike();
+    plan_next();
+  });
+}
+
+void AstrayClocks::strike() {
+  ++world_.faults["wall clock astray"];
+  SimNode& node = *nodes_[random_.below(nodes_.size())];
+  const std::int64_t by = draw_distance();
+  node.clock().jump_wall(by);
+  const Moment lasts = draw_between(random_, net::kMillisecond, plan_.lasts_most);
+  world_.queue.after(lasts, [&node, by] { node.clock().jump_wall(-by); });
+}
+
+void AstrayClocks::stop_all() {
+  ++world_.faults["all nodes down"];
+  for (SimNode* node : nodes_) {
+    if (node->state() != SimNode::State::kDown) node->kill();
+  }
+  // Those that are wrong are wrong in another way afterwards.
+  for (std::size_t i = 0; i < plan_.always; ++i) nodes_[i]->clock().jump_wall(draw_distance());
+  world_.queue.after(plan_.down_for, [this] {
+    for (SimNode* node : nodes_) {
+      if (node->state() == SimNode::State::kDown) node->start();
+    }
+  });
+}
+
+std::int64_t AstrayClocks::draw_distance() {
+  const std::int64_t most = net::kSecond << random_.below(29);
+  const std::int64_t distance = draw_between(random_, most / 2, most);
+  return random_.chance(2, 3) ? distance : -distance;
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <vector>
+
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "raft/base/random.h"
+
+namespace lignum::jepsen {
+
+struct AstrayPlan {
+  // Mean time between two clock errors. 0: never.
+  Moment every = 0;
+  // Upper limit for the duration of an error.
+  Moment lasts_most = 0;
+  // Number of nodes, from the first one on, whose clocks are always wrong.
+  std::size_t always = 0;
+  // All nodes are killed once, `down_at` after the start, for `down_for`. 0: never.
+  Moment down_at = 0;
+  Moment down_for = 0;
+};
+
+// Sets the wall clocks of simulated nodes wrong, by a second to ten years, forwards or backwards.
+//
+// Most clocks become right again before they may be trusted (server/replica/clocks.h). If
+// the voters do not change, a minority of the nodes may have clocks that are always wrong. In some
+// runs all nodes are down for a while, so that nobody counts confirmed time. Owned by a Run. Used
+// only in runs without other clock faults (run_plan.cc), so that the true age of each record is
+// known.
+class AstrayClocks {
+ public:
+  // The nodes must outlive this object.
+  AstrayClocks(World& world, std::vector<SimNode*> nodes, const AstrayPlan& plan);
+  // Called before the nodes start.
+  void set_always_wrong();
+  void begin();
+  // Starts no further errors. Clocks that are wrong now still become right.
+  void end() { striking_ = false; }
+
+ private:
+  void plan_next();
+  void strike();
+  void stop_all();
+  // Between one second and ten years, in either direction.
+  [[nodiscard]] std::int64_t draw_distance();
+
+  World& world_;
+  const std::vector<SimNode*> nodes_;
+  const AstrayPlan plan_;
+  Random random_;
+  bool striking_ = false;
+};
+
+}  // namespace lignum::jepsen

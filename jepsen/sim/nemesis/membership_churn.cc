@@ -1,0 +1,311 @@
+#include "jepsen/sim/nemesis/membership_churn.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/membership.h"
+#include "raft/output.h"
+#include "server/group/host/group_host.h"
+#include "server/group/router.h"
+#include "server/replica/replica.h"
+
+namespace lignum::jepsen {
+
+bool Losses::lost(const ReplicaId& member) const {
+  return !nodes_.at(world_.hosts.at(member.node))->has(member);
+}
+
+void Losses::on_change(GroupId group, Index index, const raft::Membership& members) {
+  changes_[group].push_back({.index = index, .members = members});
+}
+
+bool Losses::enough(const std::vector<ReplicaId>& voters, const SimNode* also) const {
+  const auto left = std::ranges::count_if(voters, [&](const ReplicaId& voter) {
+    return !lost(voter) && (also == nullptr || !also->has(voter));
+  });
+  return 2 * static_cast<std::size_t>(left) > voters.size();
+}
+
+bool Losses::enough(const raft::Membership& members, const SimNode& also) const {
+  return enough(members.voters, &also) && (!members.joint() || enough(members.outgoing, &also));
+}
+
+bool Losses::may_decide(const std::vector<ReplicaId>& voters) const {
+  return enough(voters, nullptr);
+}
+
+bool Losses::may_lose(const SimNode& node) const {
+  std::size_t groups = node.plan().data_groups;
+  for (SimNode* each : nodes_) {
+    if (each->state() != SimNode::State::kServing) continue;
+    groups = std::max(groups, each->host()->router().table()->groups().size());
+  }
+  for (std::uint32_t group = 0; group <= groups; ++group) {
+    if (!may_lose(node, GroupId(group))) return false;
+  }
+  return true;
+}
+
+bool Losses::any_missing() const {
+  return std::ranges::any_of(nodes_, [this](SimNode* each) {
+    if (each->state() != SimNode::State::kServing) return false;
+    return std::ranges::any_of(each->host()->replicas(), [this](const server::Replica* replica) {
+      const raft::Core& core = replica->core();
+      const raft::Membership& members = core.membership_at(core.commit());
+      // A voter that is alone gives the vote to two learners at once.
+      const auto voters = members.voters.size() == 1 ? members.members() : members.voters;
+      return core.role() == raft::Role::kLeader &&
+             std::ranges::any_of(voters, [this](const ReplicaId& voter) { return lost(voter); });
+    });
+  });
+}
+
+bool Losses::may_lose(const SimNode& node, GroupId group) const {
+  std::vector<const raft::Core*> cores;
+  for (SimNode* each : nodes_) {
+    if (each->state() != SimNode::State::kServing) continue;
+    for (const server::Replica* replica : each->host()->replicas()) {
+      if (replica->group() == group) cores.push_back(&replica->core());
+    }
+  }
+  if (cores.empty()) return false;
+  const raft::Core* const newest = std::ranges::max(cores, {}, &raft::Core::commit);
+  const Index commit = newest->commit();
+  if (!enough(newest->membership_at(commit), node)) return false;
+  for (const raft::Core* core : cores) {
+    for (Index index = commit.next(); index <= core->last().index; index = index.next()) {
+      const raft::Membership& members = core->membership_at(index);
+      const bool changed = members != core->membership_at(Index(index.value() - 1));
+      if (changed && !enough(members, node)) return false;
+    }
+  }
+  const auto changes = changes_.find(group);
+  return changes == changes_.end() ||
+         std::ranges::all_of(changes->second, [&](const Change& change) {
+           return change.index <= commit || enough(change.members, node);
+         });
+}
+
+namespace {
+
+// No node has this number, nor a higher one.
+constexpr std::uint32_t kStrangersFrom = 1000;
+constexpr Moment kRestoreEvery = 100 * net::kMillisecond;
+
+raft::MemberRole role_in(const raft::Membership& members, const ReplicaId& replica) {
+  if (std::ranges::binary_search(members.voters, replica)) return raft::MemberRole::kVoter;
+  return members.is_learner(replica) ? raft::MemberRole::kLearner : raft::MemberRole::kNone;
+}
+
+raft::MemberRole draw_role(Random& random) {
+  const std::uint64_t draw = random.below(10);
+  if (draw < 6) return raft::MemberRole::kVoter;
+  return draw < 8 ? raft::MemberRole::kLearner : raft::MemberRole::kNone;
+}
+
+}  // namespace
+
+Churn::Churn(World& world, std::vector<SimNode*> nodes, Losses& losses)
+    : world_(world), nodes_(std::move(nodes)), losses_(losses) {}
+
+std::vector<Churn::Seat> Churn::leaders() const {
+  std::vector<Seat> all;
+  for (SimNode* node : nodes_) {
+    if (node->state() != SimNode::State::kServing || node->paused()) continue;
+    for (server::Replica* replica : node->host()->replicas()) {
+      if (replica->core().role() == raft::Role::kLeader) {
+        all.push_back({.node = node, .replica = replica});
+      }
+    }
+  }
+  return all;
+}
+
+SimNode* Churn::draw_leader(Random& random) const {
+  const std::vector<Seat> all = leaders();
+  return all.empty() ? nullptr : all[random.below(all.size())].node;
+}
+
+std::vector<raft::MemberChange> Churn::changes_to(
+    const raft::Membership& now, const std::vector<raft::MemberRole>& wanted) const {
+  std::vector<raft::MemberChange> changes;
+  for (const SimNode* node : nodes_) {
+    const ReplicaId replica = node->self();
+    const raft::MemberRole role = wanted.at(node->number());
+    if (role_in(now, replica) != role) changes.push_back({.replica = replica, .role = role});
+  }
+  return changes;
+}
+
+std::vector<ReplicaId> Churn::lost_of(const raft::Membership& members) const {
+  std::vector<ReplicaId> all = members.members();
+  std::erase_if(all, [this](const ReplicaId& member) { return !losses_.lost(member); });
+  return all;
+}
+
+bool Churn::ask(server::Replica& replica, std::span<const raft::MemberChange> changes) {
+  const auto next =
+      raft::enter_joint(replica.core().membership(), changes, raft::LeaveJoint::kAutomatic);
+  if (next && !losses_.may_decide(next->voters)) return false;
+  const auto appended = replica.change_membership(changes);
+  if (!appended) return false;
+  losses_.on_change(replica.group(), appended->index, replica.core().membership());
+  return true;
+}
+
+SimNode* Churn::change(Random& random, const SimNode* only) {
+  std::vector<Seat> all = leaders();
+  if (only != nullptr) std::erase_if(all, [&](const Seat& seat) { return seat.node != only; });
+  if (all.empty() || nodes_.size() < 3) return nullptr;
+  const Seat& seat = all[random.below(all.size())];
+  server::Replica& replica = *seat.replica;
+  std::vector<raft::MemberRole> wanted;
+  wanted.reserve(nodes_.size());
+  for (std::size_t i = 0; i < nodes_.size(); ++i) wanted.push_back(draw_role(random));
+  if (std::ranges::count(wanted, raft::MemberRole::kVoter) < 2) {
+    std::ranges::fill(wanted, raft::MemberRole::kVoter);
+  }
+  auto changes = changes_to(replica.core().membership(), wanted);
+  const std::vector<ReplicaId> lost = lost_of(replica.core().membership());
+  if (!lost.empty() && random.chance(1, 2)) {
+    for (const ReplicaId& member : lost) {
+      changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
+    }
+  }
+  if (changes.empty() || !ask(replica, changes)) return nullptr;
+  ++world_.faults["members changed"];
+  return seat.node;
+}
+
+void Churn::ask_for_the_impossible(Random& random) {
+  const std::vector<Seat> all = leaders();
+  if (all.empty()) return;
+  server::Replica& replica = *all[random.below(all.size())].replica;
+  std::vector<raft::MemberChange> changes;
+  if (random.chance(1, 2)) {
+    for (const ReplicaId& member : replica.core().membership().members()) {
+      changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
+    }
+  } else {
+    // Too many of one kind, or of all kinds together.
+    const bool one_kind = random.chance(1, 2);
+    for (std::uint32_t i = 0; i < raft::kMembersMax + 1; ++i) {
+      const bool votes = !one_kind && i % 2 == 0;
+      changes.push_back(
+          {.replica = {.node = NodeId(kStrangersFrom + i), .incarnation = NodeIncarnation(1)},
+           .role = votes ? raft::MemberRole::kVoter : raft::MemberRole::kLearner});
+    }
+  }
+  if (!replica.change_membership(changes)) return;
+  world_.violate(Verdict::kSafety, "a group was given members that it can not have");
+}
+
+void Churn::transfer(Random& random) {
+  const std::vector<Seat> all = leaders();
+  if (all.empty()) return;
+  server::Replica& replica = *all[random.below(all.size())].replica;
+  const ReplicaId to = nodes_[random.below(nodes_.size())]->self();
+  if (!replica.transfer_leadership(to)) return;
+  ++world_.faults["leadership handed over"];
+  // Whoever asks again while it is under way asks for the same, or for another.
+  if (random.chance(1, 2)) (void)replica.transfer_leadership(to);
+  if (random.chance(1, 4)) {
+    (void)replica.transfer_leadership(nodes_[random.below(nodes_.size())]->self());
+  }
+}
+
+void Churn::replace_lost(Random& random) {
+  for (const Seat& seat : leaders()) {
+    const raft::Membership& members = seat.replica->core().membership();
+    std::vector<raft::MemberChange> changes;
+    for (const ReplicaId& member : lost_of(members)) {
+      changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
+      const ReplicaId heir = nodes_.at(world_.hosts.at(member.node))->self();
+      if (members.contains(heir)) continue;
+      const bool votes = members.is_voter(member) && random.chance(1, 2);
+      changes.push_back(
+          {.replica = heir, .role = votes ? raft::MemberRole::kVoter : raft::MemberRole::kLearner});
+    }
+    // The second step of those who began as learners; the leader refuses until they have caught up.
+    const bool replaced = changes.empty();
+    for (const ReplicaId& learner : members.learners) {
+      const bool heir = learner != replica_of(learner.node.value() - 1);
+      if (replaced && heir) {
+        changes.push_back({.replica = learner, .role = raft::MemberRole::kVoter});
+      }
+    }
+    if (!changes.empty() && ask(*seat.replica, changes)) ++world_.faults["lost member replaced"];
+  }
+}
+
+void Churn::restore() {
+  if (!std::exchange(restoring_, true)) restore_step();
+}
+
+void Churn::restore_step() {
+  const std::vector<raft::MemberRole> wanted(nodes_.size(), raft::MemberRole::kVoter);
+  for (const Seat& seat : leaders()) {
+    const raft::Membership& members = seat.replica->core().membership();
+    auto changes = changes_to(members, wanted);
+    for (const ReplicaId& member : lost_of(members)) {
+      changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
+    }
+    if (changes.empty() || ask(*seat.replica, changes)) continue;
+    // Who is new and lacks too much begins as a learner. What must wait for that, or for an earlier
+    // change, is tried again.
+    std::erase_if(changes, [&](const auto& change) { return members.contains(change.replica); });
+    for (raft::MemberChange& change : changes) change.role = raft::MemberRole::kLearner;
+    if (!changes.empty()) (void)ask(*seat.replica, changes);
+  }
+  world_.queue.after(kRestoreEvery, [this] { restore_step(); });
+}
+
+namespace {
+
+constexpr Moment kLookEvery = 50 * net::kMillisecond;
+
+}  // namespace
+
+Promotions::Promotions(World& world, std::vector<SimNode*> nodes)
+    : world_(world), nodes_(std::move(nodes)), random_(world.stream("promotions")) {}
+
+void Promotions::begin() {
+  running_ = nodes_.size() > 1 && random_.chance(1, 2);
+  if (running_) look();
+}
+
+void Promotions::look() {
+  if (!running_) return;
+  for (SimNode* node : nodes_) {
+    if (node->state() != SimNode::State::kServing) continue;
+    for (const server::Replica* replica : node->host()->replicas()) {
+      std::uint64_t& before = installed_[{node->number(), replica->group()}];
+      const std::uint64_t now = replica->snapshots_installed();
+      if (std::exchange(before, now) < now) promote(*node, replica->group());
+    }
+  }
+  world_.queue.after(kLookEvery, [this] { look(); });
+}
+
+void Promotions::promote(const SimNode& node, GroupId group) {
+  for (SimNode* each : nodes_) {
+    if (each->state() != SimNode::State::kServing || each->paused()) continue;
+    for (server::Replica* replica : each->host()->replicas()) {
+      const bool leads = replica->core().role() == raft::Role::kLeader;
+      if (!leads || replica->group() != group) continue;
+      if (replica->transfer_leadership(node.self())) ++world_.faults["led after a snapshot"];
+    }
+  }
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,147 @@
+#pragma once
+
+// Changes of the members of a simulated cluster: nodes that are lost, join and leave.
+
+#include <cstdint>
+#include <map>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/membership.h"
+#include "server/replica/replica.h"
+
+namespace lignum::jepsen {
+
+// Keeps track of the members of a simulated cluster that are lost for good, and decides which disks
+// may still be lost.
+//
+// If a node loses its disk, it comes back as another member (sim_node.h). For its groups, the old
+// member is a server that has stopped for ever. Raft stays safe however many servers stop, so a
+// lost disk never excuses a broken promise. But with too many losses a group cannot make progress,
+// by design. So there is one rule for losses and for changes of members:
+//
+//     of every set of voters that may still have to decide, more than half are not lost.
+//
+// Then every committed entry is on one of the remaining voters, which are a majority themselves.
+// One of those that have the entry can be elected. A message of a lost member that is still in
+// flight does no harm: it was true when it was sent.
+//
+// The sets that may still decide are the members at the newest commit index that any node knows,
+// because every later leader has them in its log; and the members of every later change that a
+// leader has appended, even if no log contains it any more. (The members after a joint change are
+// one half of it.) Nodes that are only down count as present, because they come back.
+//
+// Owned by Faults.
+class Losses {
+ public:
+  // All arguments must outlive this object.
+  Losses(const World& world, std::vector<SimNode*> nodes)
+      : world_(world), nodes_(std::move(nodes)) {}
+
+  // True if the node of `member` has become another member.
+  [[nodiscard]] bool lost(const ReplicaId& member) const;
+  // A leader has appended `members` to its group's log at `index`. Must be called for every
+  // requested change.
+  void on_change(GroupId group, Index index, const raft::Membership& members);
+
+  // True if the disk of `node` may be lost. False if a group has no running replica, because then
+  // its members are unknown.
+  [[nodiscard]] bool may_lose(const SimNode& node) const;
+  // True if a voter of some group has lost its disk, and was not replaced yet.
+  [[nodiscard]] bool any_missing() const;
+  // True if these may become the voters of a group.
+  [[nodiscard]] bool may_decide(const std::vector<ReplicaId>& voters) const;
+
+ private:
+  struct Change {
+    Index index;
+    raft::Membership members;
+  };
+  // True if more than half of the voters are neither lost nor on `also`.
+  [[nodiscard]] bool enough(const std::vector<ReplicaId>& voters, const SimNode* also) const;
+  [[nodiscard]] bool enough(const raft::Membership& members, const SimNode& also) const;
+  [[nodiscard]] bool may_lose(const SimNode& node, GroupId group) const;
+
+  const World& world_;
+  const std::vector<SimNode*> nodes_;
+  std::map<GroupId, std::vector<Change>> changes_;
+};
+
+// Changes the members and the leaders of the groups of a simulated cluster.
+//
+// Sends its requests to the leaders, as an operator would. restore() adds every removed node again;
+// it catches up from a log that is kept whole. No group is left with a single voter, because that
+// one would begin to clean its log. A lost member is removed from its groups, and the new member on
+// the same node is added, as a voter or first as a learner. Until that is done, no group gets a set
+// of voters of which half are lost (membership_churn.h). Owned by Faults.
+class Churn {
+ public:
+  // All arguments must outlive this object.
+  Churn(World& world, std::vector<SimNode*> nodes, Losses& losses);
+
+  // Changes the voters and learners of one group, and the leader of one group. With `only`, the
+  // first is a group that this node leads. Returns the leader of a group whose members change, or
+  // null. Does nothing if no group has a leader.
+  SimNode* change(Random& random, const SimNode* only = nullptr);
+  // Asks a leader for invalid members: none that votes, or too many.
+  void ask_for_the_impossible(Random& random);
+  void transfer(Random& random);
+  // Does one step in every group with a leader to replace lost members by the new members on their
+  // nodes.
+  void replace_lost(Random& random);
+  // From now on, works towards groups in which every node votes, and nobody else.
+  void restore();
+  // Returns a random node that leads a group, or null if no node leads one.
+  [[nodiscard]] SimNode* draw_leader(Random& random) const;
+
+ private:
+  struct Seat {
+    SimNode* node;
+    server::Replica* replica;
+  };
+  // The leaders of all groups that have one.
+  [[nodiscard]] std::vector<Seat> leaders() const;
+  [[nodiscard]] std::vector<raft::MemberChange> changes_to(
+      const raft::Membership& now, const std::vector<raft::MemberRole>& wanted) const;
+  [[nodiscard]] std::vector<ReplicaId> lost_of(const raft::Membership& members) const;
+  void restore_step();
+  // Returns false if the leader refuses, or must not be asked.
+  bool ask(server::Replica& replica, std::span<const raft::MemberChange> changes);
+
+  World& world_;
+  const std::vector<SimNode*> nodes_;
+  Losses& losses_;
+  bool restoring_ = false;
+};
+
+// Makes a node the leader of a group soon after it has installed a snapshot, so that its replies
+// depend only on that snapshot.
+//
+// Owned by a Run. Uses its own stream of random numbers.
+class Promotions {
+ public:
+  // World and nodes must outlive this object.
+  Promotions(World& world, std::vector<SimNode*> nodes);
+
+  // Starts, in half of all runs. Runs until end().
+  void begin();
+  void end() { running_ = false; }
+
+ private:
+  void look();
+  void promote(const SimNode& node, GroupId group);
+
+  World& world_;
+  const std::vector<SimNode*> nodes_;
+  Random random_;
+  bool running_ = false;
+  // Snapshots that each replica had installed at the last check.
+  std::map<std::pair<HostNumber, GroupId>, std::uint64_t> installed_;
+};
+
+}  // namespace lignum::jepsen

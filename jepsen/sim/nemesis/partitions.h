@@ -1,0 +1,45 @@
+#pragma once
+
+// Network partitions of several shapes.
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "jepsen/sim/env/sim_network.h"
+#include "raft/base/random.h"
+
+namespace lignum::jepsen {
+
+// A link that is cut, in one direction.
+struct CutLink {
+  HostNumber from = 0;
+  HostNumber to = 0;
+  friend bool operator==(const CutLink&, const CutLink&) = default;
+};
+
+enum class PartitionShape : std::uint8_t {
+  kOne,             // one node is isolated
+  kDeaf,            // one node can send but not receive
+  kMute,            // one node can receive but not send
+  kHalves,          // two sides; one has a majority
+  kMajoritiesRing,  // every node sees a majority, no two the same one
+  kBridge,          // two sides, connected only by one node
+  kClients,         // one node is cut off from the clients
+  kOneWay,          // a random set of directed links
+};
+inline constexpr std::uint64_t kPartitionShapes = 8;
+
+[[nodiscard]] std::string_view partition_name(PartitionShape shape);
+
+// Returns the links to cut. Nodes are the hosts 0 .. nodes - 1, clients the hosts nodes .. hosts -
+// 1. `node` is the special node of the shape. With kOne its clients are also cut off, or not, by
+// chance.
+[[nodiscard]] std::vector<CutLink> make_partition(PartitionShape shape, Random& random,
+                                                  HostNumber node, HostNumber nodes,
+                                                  HostNumber hosts);
+// Like make_partition(), with a random shape.
+[[nodiscard]] std::vector<CutLink> draw_partition(Random& random, HostNumber node, HostNumber nodes,
+                                                  HostNumber hosts);
+
+}  // namespace lignum::jepsen

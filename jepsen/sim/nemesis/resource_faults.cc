@@ -1,0 +1,68 @@
+#include "jepsen/sim/nemesis/resource_faults.h"
+
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/sim_nemesis.h"
+#include "raft/base/error.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+// What a database wants to open, or to write.
+constexpr std::uint64_t kStoreBytes = std::uint64_t{64} << 10;
+
+}  // namespace
+
+// The disk takes a little more, or nothing.
+void Faults::disk_full(SimNode& node) {
+  ++world_.faults["disk full"];
+  node.disk().set_capacity(node.disk().used_bytes() + random_.below(std::uint64_t{256} << 10));
+  world_.queue.after(draw_span(),
+                     [&node] { node.disk().set_capacity(SimDiskOptions{}.capacity_bytes); });
+}
+
+// The process opens a few more files, or none.
+void Faults::files_out(SimNode& node) {
+  ++world_.faults["descriptors run out"];
+  node.disk().set_files_max(random_.below(node.disk().open_files() + 3));
+  world_.queue.after(draw_span(),
+                     [&node] { node.disk().set_files_max(SimDiskOptions{}.files_max); });
+}
+
+Result<void> ScarceStore::take_room() {
+  if (disk_.free_bytes() < kStoreBytes) return fail(Errc::kNoSpace, "no room for the state store");
+  opened_ = true;
+  return {};
+}
+
+Result<void> ScarceStore::write(const std::vector<storage::StateWrite>& batch) {
+  TRY(take_room());
+  return pairs_->write(batch);
+}
+
+Result<void> ScarceStore::scan(
+    std::string_view prefix,
+    const std::function<Result<void>(std::string_view key, std::string_view value)>& visit) {
+  if (!opened_) TRY(take_room());
+  return pairs_->scan(prefix, visit);
+}
+
+Result<void> ScarceStore::drop(std::string_view prefix) {
+  TRY(take_room());
+  return pairs_->drop(prefix);
+}
+
+void end_shortages(SimNode& node) {
+  node.disk().set_capacity(SimDiskOptions{}.capacity_bytes);
+  node.disk().set_files_max(SimDiskOptions{}.files_max);
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,102 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "net/peer/peer_message.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+// A test scenario: the data directory of a node is replaced by an earlier copy while its clients
+// continue.
+//
+// Runs separately, with a cluster of one node. Writers append; one reader follows a tail; another
+// one connects again and again with its cursor. From time to time the directory is copied, and
+// later replaced by one of the copies. At the end
+//   - the log has everything that was acknowledged before the copy or after the replacement, and no
+//     value twice;
+//   - each reader has seen exactly this log. A reader that had seen more must have been refused and
+//     have started again; otherwise it would miss records, or have records of two histories.
+class Rollback final : public NodeWatcher {
+ public:
+  // `plan` has the limits of the node. The world must outlive this object, and must run no events
+  // after play().
+  Rollback(World& world, NodePlan plan);
+  ~Rollback() override;
+  Rollback(const Rollback&) = delete;
+  Rollback& operator=(const Rollback&) = delete;
+
+  // Runs the scenario to its end or to a breach.
+  void play();
+
+  void on_settled(SimNode& /*node*/) override {}
+  void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
+  void on_down(SimNode& /*node*/) override {}
+  void on_refused(SimNode& node, const std::string& why) override;
+  void on_mending(SimNode& /*node*/, std::size_t /*groups*/) override {}
+  void on_joining(SimNode& /*node*/) override {}
+
+ private:
+  // The record at each position.
+  using Records = std::map<std::pair<ShardKey, Offset>, Value>;
+  struct Copy {
+    SimNode::Copy data;
+    Records acked;
+  };
+  struct Reader {
+    std::unique_ptr<SimClient> client;
+    // True: follows a tail. False: connects again and again with its cursor.
+    bool follows = false;
+    // Empty: from the beginning.
+    std::string cursor{};
+    Records seen{};
+  };
+
+  [[nodiscard]] std::unique_ptr<SimClient> new_client();
+  void run_for(Moment span);
+  // Reports a breach if it takes longer than a minute.
+  bool wait_for(const std::string& what, const std::function<bool()>& done);
+  bool stop_node();
+  bool start_node();
+  bool make_stream();
+  void append(std::uint32_t writer);
+  void read_on(Reader& reader);
+  void on_news(Reader& reader, SimTail& tail);
+  bool copy();
+  bool put_back();
+  bool judge();
+  // Reads the log from its first record to its end.
+  bool read_all(Records& log);
+  [[nodiscard]] bool breach(const std::string& what);
+
+  World& world_;
+  Random random_;
+  SimNetwork network_;
+  SimNode node_;
+  HostNumber next_host_ = 1;
+  std::vector<std::unique_ptr<SimClient>> writers_;
+  std::vector<std::uint64_t> sequences_;
+  std::vector<std::unique_ptr<Reader>> readers_;
+  std::vector<Copy> copies_;
+  // Acknowledged records of the current history.
+  Records acked_;
+  std::size_t open_ = 0;
+  bool appending_ = false;
+  // The reader with a cursor pauses, so that the log may grow beyond its cursor.
+  bool away_ = false;
+};
+
+}  // namespace lignum::jepsen

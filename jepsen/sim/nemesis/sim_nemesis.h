@@ -1,0 +1,216 @@
+#pragma once
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "jepsen/sim/env/sim_env.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/log_corruption.h"
+#include "jepsen/sim/nemesis/membership_churn.h"
+#include "jepsen/sim/nemesis/partitions.h"
+#include "jepsen/sim/workload/placement_workload.h"
+#include "raft/base/random.h"
+
+namespace lignum::jepsen {
+
+// The n-th strike of a kind.
+struct StrikeId {
+  std::size_t kind = 0;
+  std::uint64_t number = 0;
+  friend auto operator<=>(const StrikeId&, const StrikeId&) = default;
+};
+
+// A strike that has occurred.
+struct StrikeRecord {
+  StrikeId id;
+  std::string_view what;
+  Moment at = 0;
+  HostNumber node = 0;
+};
+
+// The mean time between two strikes of each kind on the whole cluster; 0: never. Also their
+// details.
+struct FaultPlan {
+  // Nodes.
+  Moment power_cut = 0;
+  Moment power_cut_in_call = 0;  // in the middle of the next disk calls
+  Moment blackout = 0;           // all nodes at once, most of them during a disk call
+  Moment kill = 0;
+  Moment stop = 0;
+  Moment pause = 0;
+  // The leader of a group is cut off from the other nodes, but not from the clients. It is
+  // connected again at the moment at which the next leader dies.
+  Moment depose = 0;
+  // Groups (membership_churn.h).
+  Moment members = 0;
+  Moment transfer = 0;
+  // Disks.
+  // How long disk work takes while things go wrong.
+  DiskPace pace;
+  Moment slow_disk = 0;
+  Moment disk_error = 0;  // a call fails
+  // Only calls whose paths contain this. Empty: any.
+  std::string_view disk_error_part;
+  Moment disk_full = 0;
+  Moment files_out = 0;  // no descriptor is left (resource_faults.h)
+  // Damage at rest, if a majority of the other nodes have good copies (log_corruption.h).
+  Moment damage = 0;
+  // Damage of the node's files that have two copies, one copy at a time (node_file_corruption.h).
+  // With other damage, also of the ends of logs.
+  Moment files = 0;
+  // Also damage images of the last node. Not with nodes that are held down at the end.
+  bool images = false;
+  // Damage any number of copies. Groups may then be lost, but must never reply wrongly.
+  bool beyond = false;
+  // Also damage that cannot be distinguished from a torn write, so that entries are lost silently.
+  // For tests of the checks.
+  bool unproven = false;
+  // A whole disk is lost, if the groups can survive it (membership_churn.h). Until the end of the
+  // run the new member on that node replaces the lost one. Not with nodes that are held down at the
+  // end.
+  Moment wipe = 0;
+  // Once, for an even number of nodes and unchanged members: half of the nodes are lost, and the
+  // groups are recovered on the others (quorum_loss.h). The lost nodes come back with their old
+  // data, or stay away, until they are recreated and added as new members.
+  Moment quorum = 0;
+  // The cluster itself decides where its replicas lie (placement_workload.h). Not together with
+  // `members`, `wipe`, `quorum` and damage at rest.
+  Moment growth = 0;
+  SimNode::Comeback comeback = SimNode::Comeback::kAnotherMember;
+  // Clocks.
+  Moment clock_jump = 0;
+  Moment clock_drift = 0;
+  // Links.
+  Moment partition = 0;
+  Moment clog = 0;
+  // How long a node stays down or paused, a link cut, or a disk slow.
+  Moment lasts_least = 5'000;
+  Moment lasts_most = 3'000'000;
+  // Per million restarts: the state store is lost; the power fails again during recovery; a disk
+  // call fails.
+  std::uint32_t lose_state_rate = 0;
+  std::uint32_t crash_in_recovery_rate = 0;
+  std::uint32_t error_in_recovery_rate = 0;
+  // If set, only these strikes occur.
+  std::optional<std::set<StrikeId>> only{};
+
+  // True if members may change. At the end every node is then made a voter of every group again.
+  [[nodiscard]] bool changes_members() const { return members > 0 || wipe > 0 || quorum > 0; }
+};
+
+// Injects the faults of a simulated run.
+//
+// Each kind of fault strikes repeatedly, at random intervals around its mean; a kind without a mean
+// never does. Time, node and strength of the n-th strike of a kind depend only on the seed, not on
+// other events. So single strikes can be left out while all others stay the same (shrink.h). Only
+// strikes against leaders depend on who leads at that moment.
+class Faults {
+ public:
+  // Nodes and network must outlive this object.
+  Faults(World& world, SimNetwork& network, std::vector<SimNode*> nodes, const FaultPlan& plan);
+
+  void begin();
+  // With some chance, makes one of the disk calls of the coming start fail.
+  void fail_while_starting(SimNode& node);
+  // Ends all faults and starts the nodes that are down, except for `held` random ones. Those stay
+  // out of order in different ways until release().
+  void end(std::size_t held);
+  void release();
+  // Ends the process of a node, which stays down until release().
+  void hold_down(SimNode& node) {
+    held_.insert(node.number());
+    node.kill();
+  }
+  // Starts a node that went down again after a while.
+  void restart_later(SimNode& node);
+  [[nodiscard]] const std::vector<StrikeRecord>& struck() const { return struck_; }
+  [[nodiscard]] Growth& growth() { return growth_; }
+  // Returns true if all damage at rest was repaired. Otherwise `where` says what is still damaged.
+  [[nodiscard]] bool healed(std::string& where) const {
+    return plan_.damage == 0 || damage_.healed(where);
+  }
+
+ private:
+  // One kind of fault; sim_nemesis.cc has the list.
+  struct Kind;
+  static const std::vector<Kind>& kinds();
+
+  void plan_next(std::size_t kind, std::uint64_t number);
+  void strike(StrikeId id);
+  [[nodiscard]] Moment draw_span() { return draw_span(random_); }
+  [[nodiscard]] Moment draw_span(Random& random) const;
+  [[nodiscard]] CrashImage draw_image();
+  // Draws a disk call that will fail: one of the next ones, or the next one of its kind on some
+  // file.
+  [[nodiscard]] DiskFault draw_disk_fault(Random& random, std::uint64_t calls_most) const;
+
+  // Puts a node out of order: down, with a stuck disk, or unable to send to or receive from other
+  // nodes.
+  void put_out_of_order(SimNode& node);
+  void cut_power(SimNode& node);
+  void cut_power_in_call(SimNode& node);
+  void black_out(SimNode& node);
+  void kill(SimNode& node);
+  void stop(SimNode& node);
+  void pause(SimNode& node);
+  void depose(SimNode& node);
+  void change_members(SimNode& node);
+  void transfer(SimNode& node);
+  void slow_disk(SimNode& node);
+  void disk_error(SimNode& node);
+  void disk_full(SimNode& node);
+  void files_out(SimNode& node);
+  void damage(SimNode& node);
+  void damage_files(SimNode& node);
+  void strike_end(SimNode& node, Random& random);
+  // For a node that is about to start: worsens the damage that its crash may have left.
+  void strike_before_torn(SimNode& node);
+  void count_damage(std::string_view what);
+  void wipe(SimNode& node);
+  void replace_lost();
+  void grow(SimNode& node) { growth_.change(node, random_); }
+  void lose_quorum(SimNode& node);
+  void make_gone_anew();
+  void jump_clock(SimNode& node);
+  void drift_clock(SimNode& node);
+  void partition(SimNode& node);
+  void reconnect(const std::vector<CutLink>& cuts);
+  void clog(SimNode& node);
+
+  World& world_;
+  SimNetwork& network_;
+  const std::vector<SimNode*> nodes_;
+  const FaultPlan plan_;
+  Losses losses_;
+  Churn churn_;
+  Growth growth_;
+  Damage damage_;
+  // For the current strike.
+  Random random_;
+  Random restarts_;
+  Random recoveries_;
+  Random replacements_;
+  Random torn_ends_;
+  // For the times of the strikes of each kind.
+  std::vector<Random> schedules_;
+  std::vector<StrikeRecord> struck_;
+  std::set<HostNumber> held_;
+  // Lost with a quorum, and not recreated yet.
+  std::vector<SimNode*> gone_;
+  bool quorum_lost_ = false;
+  // Nodes whose logs lose their ends before the next start. Only the state store then proves where
+  // those logs ended.
+  std::set<HostNumber> ends_struck_;
+  std::set<HostNumber> stores_kept_;
+  bool striking_ = false;
+};
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,204 @@
+#include "jepsen/sim/workload/auth_workload.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/workload.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/login.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/group/host/group_host.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/replica/replica.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "server/state/meta/user_table.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+using server::Right;
+
+constexpr const char* kName = "tenant";
+constexpr std::array kRights = {Right::kRead, Right::kWrite, Right::kManage};
+constexpr Moment kPauseMost = 100 * net::kMillisecond;
+constexpr std::uint32_t kDeadlineMs = 3000;
+constexpr Moment kChangeWithin = 2 * net::kSecond;
+// One action in so many is a change of the rules.
+constexpr std::uint64_t kChangesOneIn = 12;
+
+bool serves(const SimNode& node) {
+  return node.state() == SimNode::State::kServing && !node.paused();
+}
+
+}  // namespace
+
+Tenant::Tenant(World& world, std::vector<SimNode*> nodes, const Workload& workload)
+    : world_(world),
+      nodes_(std::move(nodes)),
+      workload_(workload),
+      random_(world.stream("tenant")) {}
+
+void Tenant::begin() {
+  stream_ = workload_.streams().front().name;
+  running_ = true;
+  act();
+}
+
+void Tenant::act() {
+  if (!running_) return;
+  if (random_.chance(1, kChangesOneIn)) {
+    std::vector<server::Rule> rules;
+    for (const Right right : kRights) {
+      if (random_.chance(1, 2)) rules.push_back({.right = right, .names = stream_});
+    }
+    change(rules);
+  } else if (SimNode& node = *nodes_[random_.below(nodes_.size())]; serves(node)) {
+    ask(node);
+  }
+  world_.queue.after(draw_between(random_, 0, kPauseMost), [this] { act(); });
+}
+
+Tenant::Asked Tenant::draw_request() {
+  Asked asked;
+  const std::uint64_t id = workload_.streams().front().id.value();
+  switch (random_.below(5)) {
+    case 0:
+      asked.right = Right::kWrite;
+      asked.request.mutable_create_stream()->set_name(stream_);
+      break;
+    case 1:
+      asked.right = Right::kManage;
+      asked.request.mutable_trim()->set_stream(id);
+      break;
+    case 2:
+      asked.right = Right::kAnyRight;
+      asked.tells = true;
+      asked.request.mutable_offsets()->set_stream(id);
+      break;
+    default:
+      asked.right = Right::kRead;
+      asked.tells = true;
+      asked.request.mutable_read()->set_stream(id);
+      asked.request.mutable_read()->set_bytes_max(1);
+      // At the watermark it waits, and the rules change meanwhile.
+      if (random_.chance(1, 2)) asked.request.mutable_read()->set_from_offset(random_.below(2000));
+      asked.request.mutable_read()->set_wait_ms(static_cast<std::uint32_t>(random_.below(2000)));
+  }
+  asked.request.set_deadline_ms(kDeadlineMs);
+  return asked;
+}
+
+void Tenant::ask(SimNode& node) {
+  auto asked = std::make_shared<Asked>(draw_request());
+  asked->users = node.host()->router().users();
+  asked->change = change_;
+  const server::Caller caller{.encrypted = true,
+                              .login = std::make_shared<const net::Login>(
+                                  net::Login{.user = kName, .key = net::hash_key(kName)})};
+  server::dispatch(
+      node.services(), {.request = asked->request, .payload = {}, .caller = caller},
+      [this, &node, asked](const server::Answer& answer) { judge(node, *asked, answer); });
+}
+
+bool Tenant::allows(const server::AccessTable& users, Right right) const {
+  const auto user = users.find(kName);
+  return user != users.end() && user->second.may(right, stream_);
+}
+
+void Tenant::judge(SimNode& node, const Asked& asked, const server::Answer& answer) {
+  if (node.host() == nullptr) return;
+  const auto users = node.host()->router().users();
+  const Errc code = static_cast<Errc>(answer.response.failure().code());
+  const bool refused = code == Errc::kPermissionDenied || code == Errc::kUnauthenticated;
+  // A change may have been allowed when it began.
+  const bool forbidden = (asked.tells || asked.users == users) && !allows(*users, asked.right);
+  if (!answer.response.has_failure() && forbidden) {
+    world_.violate(Verdict::kSafety,
+                   fmt::format("a user was served request {}, and node {} knew that it had no "
+                               "right to it",
+                               static_cast<int>(asked.request.body_case()), node.number()));
+  }
+  if (!refused || asked.change != change_ || !rules_) return;
+  const server::User known{.name = kName, .rules = *rules_, .keys = {}};
+  if (!known.may(asked.right, stream_)) return;
+  world_.violate(Verdict::kSafety,
+                 fmt::format("node {} refuses request {} to a user who was given the right before: "
+                             "{}",
+                             node.number(), static_cast<int>(asked.request.body_case()),
+                             answer.response.failure().message()));
+}
+
+Payload Tenant::next_command(const std::vector<server::Rule>& rules) const {
+  // An administrator has to come first.
+  server::AccessTable known;
+  for (SimNode* node : nodes_) {
+    if (!serves(*node)) continue;
+    const auto users = node->host()->router().users();
+    known.insert(users->begin(), users->end());
+  }
+  if (known.empty()) {
+    return server::encode_add_user(
+        {.name = "admin", .rules = {{.right = Right::kAdmin, .names = {}}}, .keys = {}},
+        net::hash_key("admin"));
+  }
+  const server::User user{.name = kName, .rules = rules, .keys = {}};
+  return known.contains(kName) ? server::encode_set_user(user)
+                               : server::encode_add_user(user, net::hash_key(kName));
+}
+
+void Tenant::change(const std::vector<server::Rule>& rules) {
+  const auto leader = std::ranges::find_if(nodes_, [](SimNode* node) {
+    return serves(*node) && node->host()->replicas().front()->admitting();
+  });
+  if (leader == nodes_.end()) return;
+  rules_.reset();
+  const std::uint64_t number = ++change_;
+  const Moment deadline = (*leader)->clocks().monotonic_us + kChangeWithin;
+  const auto changed =
+      [this, number, rules](const std::expected<server::Router::UsersPtr, server::Refusal>& users) {
+        // The reply to an earlier attempt says nothing about what came after it.
+        if (!users || number != change_ || !(*users)->contains(kName)) return;
+        ++world_.faults["rights changed"];
+        ++change_;
+        rules_ = rules;
+      };
+  (*leader)->host()->router().on_meta(
+      [command = next_command(rules), deadline, changed](server::MetaGroup& meta) {
+        meta.change_users(command, deadline, changed);
+      });
+}
+
+void Tenant::settle() {
+  if (!std::exchange(settling_, true)) rules_.reset();
+  if (settled()) return;
+  change({});
+  world_.queue.after(kChangeWithin, [this] { settle(); });
+}
+
+bool Tenant::known_everywhere() const {
+  return std::ranges::all_of(nodes_, [this](SimNode* node) {
+    if (!serves(*node)) return false;
+    const auto users = node->host()->router().users();
+    const auto user = users->find(kName);
+    return user != users->end() && user->second.rules == *rules_;
+  });
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,302 @@
+#include "jepsen/sim/workload/backup_workload.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/move_workload.h"
+#include "jepsen/sim/workload/workload.h"
+#include "net/client/backup/backup_job.h"
+#include "net/client/backup/cluster_reader.h"
+#include "net/client/backup/expiry.h"
+#include "net/client/backup/repository.h"
+#include "net/client/backup/verify.h"
+#include "net/client/call.h"
+#include "net/proto/backup.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/sections.h"
+#include "net/tls/cluster_keys.h"
+#include "raft/base/buggify.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+#include "server/backup/restore.h"
+#include "server/group/host/offline_node.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr std::uint32_t kDeadlineMs = 2000;
+constexpr Moment kPatience = 30 * net::kSecond;
+constexpr Moment kPause = 50 * net::kMillisecond;
+// Small, so that a backup has many.
+constexpr std::size_t kSmallBundle = std::size_t{8} << 10;
+constexpr TimeUs kDayUs = TimeUs{24} * 3600 * 1'000'000;
+
+bool serves(const SimNode& node) {
+  return node.state() == SimNode::State::kServing && !node.paused();
+}
+
+// Simulated nodes have no token, so this stands in for their keys.
+const net::ClusterKeys& signing_keys() {
+  static const auto kKeys = *net::ClusterKeys::derive(std::string(64, 'f'));
+  return *kKeys;
+}
+
+}  // namespace
+
+Backups::Backups(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves)
+    : world_(world),
+      nodes_(std::move(nodes)),
+      workload_(workload),
+      moves_(moves),
+      random_(world.stream("backups")) {}
+
+bool Backups::wait_until(Moment at) {
+  bool passed = false;
+  world_.queue.at(at, [&passed] { passed = true; });
+  while (!passed) world_.queue.step();
+  return !world_.breach();
+}
+
+net::CallResult Backups::ask_node(SimNode& node, const wire::Request& request) {
+  const auto answer = std::make_shared<std::optional<server::Answer>>();
+  server::dispatch(node.services(),
+                   {.request = request, .payload = {}, .caller = {.has_token = true}},
+                   [answer](server::Answer given) { *answer = std::move(given); });
+  // A node that dies never replies.
+  const Moment deadline = world_.now() + 2 * Moment{kDeadlineMs} * net::kMillisecond;
+  while (!*answer && world_.now() < deadline && !world_.breach()) {
+    if (!world_.queue.step()) break;
+  }
+  if (const std::optional<server::Answer>& given = *answer) return result_of(*given);
+  return {.error = Error(Errc::kTimeout, "no reply"), .response = {}, .payload = {}};
+}
+
+net::CallResult Backups::ask(const wire::Request& request) {
+  const Moment deadline = world_.now() + kPatience;
+  wire::Request asked = request;
+  asked.set_deadline_ms(kDeadlineMs);
+  net::CallResult result{.error = Error(Errc::kTimeout, "no node"), .response = {}, .payload = {}};
+  while (world_.now() < deadline && !world_.breach()) {
+    SimNode& node = *nodes_[random_.below(nodes_.size())];
+    if (serves(node)) {
+      result = ask_node(node, asked);
+      if (!result.error || !result.error->may_retry()) return result;
+    }
+    if (!wait_until(world_.now() + kPause)) break;
+  }
+  return result;
+}
+
+void Backups::make_until(Moment end) {
+  while (world_.now() < end && !world_.breach()) {
+    store_.clock += draw_between(random_, kDayUs / 2, 4 * kDayUs);
+    make_one();
+    if (random_.chance(1, 6)) lose_object();
+    if (!wait_until(world_.now() + draw_between(random_, kPause, 3 * net::kSecond))) return;
+  }
+}
+
+void Backups::lose_object() {
+  if (store_.objects.empty()) return;
+  const auto place = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
+  const auto object = std::next(store_.objects.begin(), place);
+  if (random_.chance(1, 2) || object->second.empty()) {
+    store_.objects.erase(object);
+  } else {
+    // Somebody overwrites it.
+    object->second.back() ^= std::byte{1};
+    store_.written[object->first] = store_.clock + ++touches_;
+  }
+  sound_.clear();
+  ++world_.faults["object of a backup lost"];
+}
+
+MemoryStore::Fault Backups::draw_fault(MemoryStore::Call call, const std::string& name) {
+  using Fault = MemoryStore::Fault;
+  if (!draw_chance(random_, fault_rate_)) return Fault::kNone;
+  ++world_.faults["store of backups failed"];
+  if (call == MemoryStore::Call::kRemove && random_.chance(1, 2)) return Fault::kRefused;
+  // Only before the backup's last look at the store.
+  if (call == MemoryStore::Call::kPut && name.contains("/data/") && random_.chance(1, 2)) {
+    lose_object();
+    return Fault::kNone;
+  }
+  if (random_.chance(1, 3) && !store_.objects.empty()) {
+    // An old write arrives once more, which renews the date of its object.
+    const auto place = static_cast<std::ptrdiff_t>(random_.below(store_.objects.size()));
+    const std::string& again = std::next(store_.objects.begin(), place)->first;
+    store_.written[again] = store_.clock + ++touches_;
+    return Fault::kNone;
+  }
+  return random_.chance(1, 2) ? Fault::kFails : Fault::kReplyIsLost;
+}
+
+void Backups::make_one() {
+  fault_rate_ = random_.chance(1, 3) ? 30'000 : 0;
+  store_.fault = [this](MemoryStore::Call call, const std::string& name) {
+    return draw_fault(call, name);
+  };
+  store_.lists_late = random_.chance(1, 3);
+  const Moment invoked = world_.now();
+  net::ClusterReader cluster([this](const wire::Request& request) {
+    net::CallResult result{.error = {}, .response = {}, .payload = {}};
+    if (request.read_group().has_sign()) {
+      result.response.mutable_read_group()->set_signature(
+          signing_keys().sign_backup(request.read_group().sign()));
+      return result;
+    }
+    result = ask(request);
+    if (result.response.has_read_group()) {
+      result.response.mutable_read_group()->set_cluster_key(signing_keys().public_key());
+    }
+    return result;
+  });
+  net::BackupOptions options;
+  options.bundle_bytes = kSmallBundle;
+  const auto outcome = net::make_backup(cluster, store_, options);
+  if (outcome) {
+    net::BackupFolder folder(store_, net::cluster_name(outcome->backup.cluster_id()));
+    const auto expired =
+        net::expire_backups(folder, outcome->name, draw_between(random_, kDayUs, 12 * kDayUs));
+    if (expired) world_.faults["backups expired"] += expired->backups;
+  }
+  store_.fault = nullptr;
+  store_.lists_late = false;
+  if (world_.breach() || !outcome) return;
+  ++world_.faults[outcome->complete() ? "backups" : "incomplete backups"];
+  judge(*outcome, invoked);
+}
+
+void Backups::judge(const net::BackupOutcome& outcome, Moment invoked) {
+  const WithoutBuggify plain;
+  const auto breach = [this](const std::string& why) {
+    world_.violate(Verdict::kSafety, "a backup cannot be restored: " + why);
+  };
+  sound_.insert(net::backup_time(net::order_of(outcome.backup)));
+  const auto checked = net::check_backups(store_, [](const auto&) { return Result<void>(); });
+  if (!checked) return breach(checked.error().message());
+  for (const std::string& damage : checked->damage) {
+    const auto is_named = [&damage](const std::string& time) { return damage.contains(time); };
+    if (std::ranges::any_of(sound_, is_named)) return breach(damage);
+  }
+  net::BackupFolder folder(store_, net::cluster_name(outcome.backup.cluster_id()));
+  const auto disk = restore(folder, outcome.backup);
+  if (!disk) return breach(disk.error().message());
+  Extents extents;
+  for (const schema::GroupBackup& group : outcome.backup.groups()) {
+    // A group may be out of reach, and a stream deleted. But no fault of these runs loses records.
+    if (group.missing().contains("are lost")) {
+      return world_.violate(Verdict::kSafety, "a backup lacks records: " + group.missing());
+    }
+    if (!group.has_list() || !group.missing().empty()) continue;
+    const auto added = add_extents(folder, group, extents);
+    if (!added) return breach(added.error().message());
+  }
+  // The group that is missing may have the end of any shard.
+  if (moves_ && !outcome.complete()) return;
+  for (const auto& [shard, sections] : extents) {
+    const auto read = read_shard(shard, sections, **disk, invoked);
+    if (!read) return breach(read.error().message());
+  }
+}
+
+Result<std::size_t> Backups::groups_on(const SimDisk& disk) const {
+  const auto copy = disk.clone();
+  const auto root = copy->root();
+  storage::MemoryStateStore states;
+  TRY_ASSIGN(node, server::OfflineNode::open({.root = *root,
+                                              .store = states,
+                                              .reset_store = [] { return Result<void>(); },
+                                              .segments = nodes_.front()->plan().segments,
+                                              .now = {},
+                                              .report = [](auto, const std::string&) {}}));
+  return node->survivors().size();
+}
+
+Result<std::unique_ptr<SimDisk>> Backups::restore(net::BackupFolder& folder,
+                                                  const schema::BackupRecord& backup) {
+  server::RestoreOptions options{.cluster = {},
+                                 .incarnation = NodeIncarnation(1),
+                                 .segments = nodes_.front()->plan().segments};
+  options.cluster.bytes[0] = std::byte{8};
+  SimDisk whole({.keeps_calls = false});
+  TRY(server::restore_backup(*whole.root(), folder, backup, options));
+  TRY_ASSIGN(groups, groups_on(whole));
+  if (std::cmp_less(groups, backup.groups_size()))
+    return fail(Errc::kCorrupt, "a group does not start");
+
+  SimDisk dying({.keeps_calls = false});
+  dying.crash_at(1 + random_.below(whole.operations()));
+  static_cast<void>(server::restore_backup(*dying.root(), folder, backup, options));
+  std::unique_ptr<SimDisk> disk = dying.crash(random_.next(), {});
+  ++world_.faults["restore killed"];
+  const auto again = server::restore_backup(*disk->root(), folder, backup, options);
+  // It is refused if the first one had finished.
+  if (!again && again.error().code() != Errc::kAlreadyExists) return std::unexpected(again.error());
+  disk = disk->crash(random_.next(), {});
+  if (groups_on(*disk).value_or(0) != groups) {
+    world_.violate(Verdict::kSafety,
+                   "a node starts from half of a restore, which cannot be repeated");
+  }
+  return disk;
+}
+
+Result<void> Backups::add_extents(net::BackupFolder& folder, const schema::GroupBackup& group,
+                                  Extents& extents) const {
+  TRY_ASSIGN(state, folder.state(group));
+  for (const schema::ShardEnd& shard : state.shards()) {
+    const ShardKey key = net::key_of(shard);
+    const bool is_watched = std::ranges::find(workload_.streams(), key.stream,
+                                              &WorkloadStream::id) != workload_.streams().end();
+    if (!is_watched) continue;
+    extents[net::shard_of(key)][net::section_of(key)] = {.group = GroupId(group.group()),
+                                                         .shard = key,
+                                                         .start = Offset(shard.start()),
+                                                         .next = Offset(shard.next())};
+  }
+  return {};
+}
+
+Result<void> Backups::read_shard(ShardKey shard,
+                                 const std::map<std::uint32_t, ShardExtent>& sections,
+                                 SimDisk& disk, Moment invoked) {
+  const Offset end = sections.rbegin()->second.next;
+  Offset from = end;
+  std::vector<Value> values;
+  // A restore leaves out what lies before a section that was trimmed.
+  for (auto at = sections.rbegin(); at != sections.rend() && at->second.next == from; ++at) {
+    TRY_ASSIGN(own, read_replica_shard(disk, nodes_.front()->plan().segments, at->second));
+    values.insert(values.begin(), own.begin(), own.end());
+    from = at->second.start;
+  }
+  workload_.history().shard(shard).add(Read{.client = workload_.new_client(),
+                                            .from = from,
+                                            .end = end,
+                                            .invoked = invoked,
+                                            .returned = world_.now()},
+                                       values);
+  return {};
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,156 @@
+#pragma once
+
+// Backups and restores in a simulation, and the store in memory that they use.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "jepsen/sim/checker/replica_log.h"
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/workload.h"
+#include "net/client/backup/backup_job.h"
+#include "net/client/backup/repository.h"
+#include "net/client/call.h"
+#include "net/proto/backup.pb.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::jepsen {
+
+// A store of backups in memory, whose objects, clock and faults a test controls.
+class MemoryStore final : public storage::BackupStore {
+ public:
+  std::map<std::string, std::vector<std::byte>> objects;
+  // When each was last written.
+  std::map<std::string, TimeUs> written;
+  TimeUs clock = 1;
+  // Objects that were written at the present time are not listed yet.
+  bool lists_late = false;
+
+  enum class Call : std::uint8_t { kList, kRead, kPut, kRemove };
+  enum class Fault : std::uint8_t { kNone, kFails, kReplyIsLost, kRefused };
+  // Called first in each call, with the name of the object or folder. It may use the store.
+  std::function<Fault(Call, const std::string&)> fault;
+
+  [[nodiscard]] Result<storage::StoredObjects> list(std::string_view folder) override {
+    const std::string start = std::string(folder) + "/";
+    TRY(outcome_of(fault_of(Call::kList, start)));
+    storage::StoredObjects found;
+    for (const auto& [name, bytes] : objects) {
+      if (!name.starts_with(start) || (lists_late && written[name] == clock)) continue;
+      found[name.substr(start.size())] = {.bytes = bytes.size(), .written = written[name]};
+    }
+    return found;
+  }
+  [[nodiscard]] Result<std::vector<std::string>> folders() override {
+    std::set<std::string> names;
+    for (const auto& [name, bytes] : objects) names.insert(name.substr(0, name.find('/')));
+    return std::vector<std::string>(names.begin(), names.end());
+  }
+  [[nodiscard]] Result<storage::StoredObject> find(const std::string& name) override {
+    TRY_ASSIGN(bytes, get(name));
+    return storage::StoredObject{.bytes = bytes.size(), .written = written[name]};
+  }
+  [[nodiscard]] Result<std::vector<std::byte>> get(const std::string& name) override {
+    TRY(outcome_of(fault_of(Call::kRead, name)));
+    const auto found = objects.find(name);
+    if (found == objects.end()) return fail(Errc::kNotFound, name + " is missing");
+    return found->second;
+  }
+  [[nodiscard]] Result<void> put(const std::string& name, Bytes bytes) override {
+    const Fault struck = fault_of(Call::kPut, name);
+    if (happens(struck)) {
+      objects[name].assign(bytes.begin(), bytes.end());
+      written[name] = clock;
+    }
+    return outcome_of(struck);
+  }
+  [[nodiscard]] Result<void> remove(const std::string& name) override {
+    const Fault struck = fault_of(Call::kRemove, name);
+    if (happens(struck)) objects.erase(name);
+    return outcome_of(struck);
+  }
+  [[nodiscard]] Result<TimeUs> now() override { return clock; }
+
+ private:
+  [[nodiscard]] Fault fault_of(Call call, const std::string& name) const {
+    return fault ? fault(call, name) : Fault::kNone;
+  }
+  static bool happens(Fault struck) {
+    return struck == Fault::kNone || struck == Fault::kReplyIsLost;
+  }
+  static Result<void> outcome_of(Fault struck) {
+    if (struck == Fault::kNone) return {};
+    if (struck == Fault::kRefused) return fail(Errc::kPermissionDenied, "the store refuses");
+    return fail(Errc::kUnavailable, "the store failed");
+  }
+};
+
+// Makes backups of the cluster while faults strike, deletes old ones, and restores each new one.
+//
+// The store fails, loses replies, repeats old writes, lists late and loses objects. Days pass on
+// its clock between two backups. The power fails during a restore, which then runs again.
+//
+// A backup has all records up to one moment. So each shard on the restored disk goes into the
+// history as a linearizable read of the whole shard: the final check finds records that are
+// missing, changed, or there twice. Owned by a Run.
+class Backups {
+ public:
+  // All arguments must outlive this object. `moves`: shards move between groups.
+  Backups(World& world, std::vector<SimNode*> nodes, Workload& workload, bool moves);
+
+  // Makes one backup after the other until `end`, or until a breach. Runs the events of the world.
+  void make_until(Moment end);
+
+ private:
+  // Runs events until `at`. False after a breach.
+  bool wait_until(Moment at);
+  // As a client: tries again, also other nodes.
+  [[nodiscard]] net::CallResult ask(const wire::Request& request);
+  [[nodiscard]] net::CallResult ask_node(SimNode& node, const wire::Request& request);
+  void make_one();
+  [[nodiscard]] MemoryStore::Fault draw_fault(MemoryStore::Call call, const std::string& name);
+  void lose_object();
+  void judge(const net::BackupOutcome& outcome, Moment invoked);
+  // Returns a disk with the restored backup, after a power failure.
+  [[nodiscard]] Result<std::unique_ptr<SimDisk>> restore(net::BackupFolder& folder,
+                                                         const schema::BackupRecord& backup);
+  // The number of groups with which a node starts from this disk.
+  [[nodiscard]] Result<std::size_t> groups_on(const SimDisk& disk) const;
+  // What a backup has of each section, by shard.
+  using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
+  [[nodiscard]] Result<void> add_extents(net::BackupFolder& folder,
+                                         const schema::GroupBackup& group, Extents& extents) const;
+  // Adds what the restored disk has of the shard to the history, as a read.
+  [[nodiscard]] Result<void> read_shard(ShardKey shard,
+                                        const std::map<std::uint32_t, ShardExtent>& sections,
+                                        SimDisk& disk, Moment invoked);
+
+  World& world_;
+  const std::vector<SimNode*> nodes_;
+  Workload& workload_;
+  const bool moves_;
+  Random random_;
+  MemoryStore store_;
+  // Of a million calls of the store.
+  std::uint32_t fault_rate_ = 0;
+  // Counts the writes of others, so that none gives an object a date that it had before.
+  TimeUs touches_ = 0;
+  // The times of the backups that must be sound: those made since the store last lost an object.
+  std::set<std::string> sound_;
+};
+
+}  // namespace lignum::jepsen

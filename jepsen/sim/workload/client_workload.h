@@ -1,0 +1,119 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/checker/tail_order_checker.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/workload.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+// A user of a simulated cluster: draws random operations, runs them with its client, and adds their
+// results to the history.
+//
+// Owned by a Workload. If its client is killed, the user continues with a new one and a new client
+// number in the history. The open appends of the old client stay unknown.
+class User {
+ public:
+  // The workload must outlive this object. `host` is its host number in the network.
+  User(Workload& workload, HostNumber host, std::uint32_t number);
+  ~User();
+  User(const User&) = delete;
+  User& operator=(const User&) = delete;
+
+  // Runs operations until quiet().
+  void begin();
+  void quiet() { running_ = false; }
+  void kill_client();
+  // Appends once to every shard and repeats that until it is acknowledged. Calls `acked` for each
+  // shard.
+  void probe(const std::function<void()>& acked);
+  [[nodiscard]] bool idle() const { return open_.empty(); }
+  // Adds all open appends to the history as unknown.
+  void finish();
+  [[nodiscard]] SimClient& client() { return *client_; }
+
+ private:
+  // An append without an outcome.
+  struct Open {
+    ShardKey shard;
+    Append append;
+  };
+  using OpenId = std::uint64_t;
+  struct Place {
+    const WorkloadStream* stream;
+    ShardNumber shard;
+    [[nodiscard]] ShardKey key() const { return {.stream = stream->id, .shard = shard}; }
+  };
+
+  void start_client();
+  void plan_next();
+  void act();
+  void append();
+  void append_expecting();
+  void read();
+  // Searches for an offset by time.
+  void ask_for_time();
+  // Reads all records of some levels with a separate tail.
+  void scan_levels();
+  void on_scanned(SimTail& tail);
+  // Sends a request that every node must refuse.
+  void append_broken();
+  void append_oversized();
+  void trim();
+  void trim_to(Place place, Offset before);
+  // `told.first_kept` is the requested offset.
+  void on_trimmed(Place place, Trimmed told, const net::CallResult& result);
+  void follow();
+  void on_tail_news(SimTail& tail);
+  // Returns a witness for a tail over all streams from the beginning.
+  [[nodiscard]] std::unique_ptr<TailWitness> witness_all(std::uint32_t labels);
+  void probe_shard(Place place, const std::function<void()>& acked);
+
+  [[nodiscard]] Place draw_place();
+  [[nodiscard]] Record draw_record(Place place, Value value);
+  OpenId open(Place place, Append append);
+  void close(OpenId id, const Result<AppendAck>& outcome);
+  // `read` is the request. Its end is set if it was linearizable.
+  void on_read(Place place, Read read, const net::CallResult& result);
+
+  Workload& workload_;
+  World& world_;
+  const HostNumber host_;
+  const std::uint32_t number_;
+  Random random_;
+  std::unique_ptr<SimClient> client_;
+  // For the current client: its number in the history and its next sequence number.
+  std::uint32_t client_number_ = 0;
+  std::uint64_t sequence_ = 0;
+  bool running_ = false;
+  OpenId next_open_ = 1;
+  std::map<OpenId, Open> open_;
+  // The ends and starts of the shards that this user knows.
+  std::map<ShardKey, Offset> ends_;
+  std::map<ShardKey, Offset> starts_;
+  // For the parameters of searches.
+  Random searches_;
+  // The witnesses of the tail that it follows and of the one that it reads to the end.
+  std::unique_ptr<TailWitness> following_;
+  std::unique_ptr<TailWitness> scanning_;
+  // Ends of the acknowledged records when the second tail was opened.
+  std::map<ShardKey, Offset> scan_ends_;
+};
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,245 @@
+// The reading side of a User: linearizable reads and the tail.
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include <fmt/format.h>
+#include "jepsen/check/history.h"
+#include "jepsen/sim/checker/tail_order_checker.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/client_workload.h"
+#include "jepsen/sim/workload/record_registry.h"
+#include "jepsen/sim/workload/workload.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_reader.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr Moment kReadDeadline = 5 * net::kSecond;
+constexpr std::uint32_t kReadBytes = 16 << 10;
+
+// The values of the records from `from` on; unreadable ones where a batch does not parse, or where
+// offsets are left out.
+std::vector<Value> values_from(const wire::ReadReply& reply, const Payload& payload, Offset from) {
+  std::vector<Value> values;
+  std::size_t at = 0;
+  Offset next = from;
+  for (const wire::BatchInfo& info : reply.batches()) {
+    if (info.bytes() > payload.size() - at) return {Value::unreadable()};
+    const Bytes bytes = payload.bytes().subspan(at, info.bytes());
+    at += info.bytes();
+    auto reader = BatchReader::open(bytes);
+    if (!reader) return {Value::unreadable()};
+    for (auto record = reader->next(); record && *record != nullptr; record = reader->next()) {
+      const RecordView& view = **record;
+      if (view.offset < from) continue;
+      values.push_back(view.offset == next && view.value ? value_of(*view.value)
+                                                         : Value::unreadable());
+      next = next.next();
+    }
+  }
+  return values;
+}
+
+}  // namespace
+
+void User::read() {
+  const Place place = draw_place();
+  const Offset end = ends_[place.key()];
+  const Offset start = std::min(starts_[place.key()], end);
+  // Mostly near the end, where things happen.
+  const std::uint64_t back =
+      std::min<std::uint64_t>(random_.chance(1, 8) ? end - start : 24, end - start);
+  const Offset from(end.value() - random_.below(back + 1));
+  net::Call call;
+  wire::ReadRequest& request = *call.request.mutable_read();
+  request.set_stream(place.stream->id.value());
+  request.set_shard(place.shard.value());
+  request.set_from_offset(from.value());
+  request.set_bytes_max(kReadBytes);
+  const bool linearizable = random_.chance(3, 4);
+  request.set_linearizable(linearizable);
+  // Whoever is asked answers from what it has applied, or finds who leads.
+  if (linearizable || random_.chance(1, 2)) call.shard = place.key();
+  call.deadline = world_.now() + kReadDeadline;
+  call.done = [this, place, from, linearizable,
+               invoked = world_.now()](const net::CallResult& result) {
+    on_read(place,
+            {.client = client_number_,
+             .from = from,
+             .end = linearizable ? std::optional(Offset()) : std::nullopt,
+             .invoked = invoked,
+             .returned = world_.now()},
+            result);
+  };
+  client_->call(std::move(call));
+}
+
+void User::ask_for_time() {
+  const Place place = draw_place();
+  net::Call call;
+  wire::OffsetsRequest& request = *call.request.mutable_offsets();
+  request.set_stream(place.stream->id.value());
+  request.set_shard(place.shard.value());
+  request.set_linearizable(random_.chance(1, 2));
+  // Clocks may be anywhere: what is asked for may be older or younger than all there is. Mostly it
+  // is the time of a record, or right beside one.
+  TimeUs time = SimClock::kEpochUs + draw_between(random_, -world_.now(), 2 * world_.now());
+  if (searches_.chance(3, 4)) time = workload_.book_.draw_time(searches_).value_or(time);
+  request.set_at_us(time);
+  call.shard = place.key();
+  call.deadline = world_.now() + kReadDeadline;
+  call.done = [this, place, time](const net::CallResult& result) {
+    if (result.error || !result.response.has_offsets()) return;
+    const wire::OffsetsReply& reply = result.response.offsets();
+    const bool bounded = reply.start_offset() <= reply.watermark();
+    const bool inside = !reply.has_offset() || (reply.offset() >= reply.start_offset() &&
+                                                reply.offset() < reply.watermark());
+    if (!bounded || !inside) {
+      return world_.violate(Verdict::kSafety,
+                            fmt::format("the offset at a time is {}, of a shard from {} to {}",
+                                        reply.offset(), reply.start_offset(), reply.watermark()));
+    }
+    Search search{.client = client_number_,
+                  .time = time,
+                  .start = Offset(reply.start_offset()),
+                  .end = Offset(reply.watermark()),
+                  .exact = !workload_.plan_.unreadable};
+    if (reply.has_offset()) search.found = Offset(reply.offset());
+    workload_.history_.shard(place.key()).add(search);
+  };
+  client_->call(std::move(call));
+}
+
+void User::on_read(Place place, Read read, const net::CallResult& result) {
+  ShardHistory& history = workload_.history_.shard(place.key());
+  if (result.error) {
+    if (result.error->code() == Errc::kTrimmed && result.response.has_failure() &&
+        result.response.failure().has_start_offset()) {
+      const Offset first(result.response.failure().start_offset());
+      starts_[place.key()] = first;
+      history.add(Trimmed{.client = read.client,
+                          .from = read.from,
+                          .first_kept = first,
+                          .invoked = read.invoked,
+                          .returned = read.returned});
+    }
+    return;
+  }
+  const wire::ReadReply& reply = result.response.read();
+  const std::vector<Value> values = values_from(reply, result.payload, read.from);
+  const Offset end(reply.watermark());
+  ends_[place.key()] = std::max(ends_[place.key()], end);
+  ++workload_.counts_.reads;
+  world_.tell(TraceKind::kOutcome, host_, 10 + values.size(), end.value(), [&] {
+    return fmt::format("read {}/{} from {}: {} records, end {}", place.stream->id.value(),
+                       place.shard.value(), read.from.value(), values.size(), end.value());
+  });
+  if (read.end) read.end = end;
+  history.add(read, values);
+}
+
+std::unique_ptr<TailWitness> User::witness_all(std::uint32_t labels) {
+  ReaderPlaces places;
+  for (const WorkloadStream& stream : workload_.streams_) {
+    for (std::uint32_t number = 0; number < stream.shards; ++number) {
+      places.shards[{.stream = stream.id, .shard = ShardNumber(number)}];
+    }
+  }
+  return std::make_unique<TailWitness>(workload_, std::move(places), Wanted{.labels = labels});
+}
+
+void User::follow() {
+  TailOptions options;
+  for (const WorkloadStream& stream : workload_.streams_) options.streams.push_back(stream.name);
+  options.start.kind = TailStart::Kind::kEarliest;
+  options.follow = true;
+  options.skip_gaps = true;
+  following_ = witness_all(kAllLabels);
+  client_->open_tail(options, [this](SimTail& tail) { on_tail_news(tail); });
+}
+
+void User::scan_levels() {
+  constexpr std::array<std::string_view, 10> kFilters = {
+      "warn",  "3",       "info..error", "1..4",  "debug..info",
+      "fatal", "Warning", "crit..panic", "trace", "error..fatal"};
+  // Whoever mistypes a level is told, and not given others.
+  constexpr std::array<std::string_view, 5> kMistyped = {"loud", "9", "!", "info..loud", ""};
+  if (random_.chance(1, 8) && parse_level_filter(kMistyped.at(random_.below(kMistyped.size())))) {
+    return world_.violate(Verdict::kSafety, "a level was taken that there is not");
+  }
+  const auto mask = parse_level_filter(kFilters.at(random_.below(kFilters.size())));
+  CHECK(mask.has_value());
+  TailOptions options;
+  for (const WorkloadStream& stream : workload_.streams_) options.streams.push_back(stream.name);
+  options.start.kind = TailStart::Kind::kEarliest;
+  options.level_mask = *mask;
+  options.skip_gaps = true;
+  scanning_ = witness_all(*mask);
+  scan_ends_ = workload_.book_.ends();
+  client_->open_tail(options, [this](SimTail& tail) { on_scanned(tail); });
+}
+
+void User::on_scanned(SimTail& tail) {
+  while (scanning_) {
+    const auto next = tail.reader.next();
+    if (next && !next->has_value()) return;
+    const auto item = next ? *next : std::nullopt;
+    if (item && std::holds_alternative<ReadRecord>(*item)) {
+      scanning_->take(std::get<ReadRecord>(*item));
+    } else if (item && std::holds_alternative<Gap>(*item)) {
+      scanning_->take(std::get<Gap>(*item));
+    } else {
+      if (item && std::holds_alternative<::lignum::Tail::End>(*item)) scanning_->end(scan_ends_);
+      tail.closed = true;
+      scanning_.reset();
+    }
+  }
+}
+
+void User::on_tail_news(SimTail& tail) {
+  while (following_) {
+    auto next = tail.reader.next();
+    if (!next) {
+      world_.tell(TraceKind::kOutcome, host_, 3, static_cast<std::uint64_t>(next.error().code()),
+                  [&] { return "tail ended: " + next.error().describe(); });
+      tail.closed = true;
+      following_.reset();
+      world_.queue.after(net::kSecond, [this] {
+        if (running_ && client_ && !following_) follow();
+      });
+      return;
+    }
+    const auto& event = *next;
+    if (!event) return;
+    if (const auto* record = std::get_if<ReadRecord>(&*event)) {
+      following_->take(*record);
+    } else if (const auto* gap = std::get_if<Gap>(&*event)) {
+      following_->take(*gap);
+    } else {
+      return;
+    }
+  }
+}
+
+}  // namespace lignum::jepsen

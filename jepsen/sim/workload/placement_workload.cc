@@ -1,0 +1,365 @@
+#include "jepsen/sim/workload/placement_workload.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/membership_churn.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/describe.h"
+#include "raft/membership.h"
+#include "raft/output.h"
+#include "server/group/host/group_host.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/membership_reconciler.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/meta/replica_allocator.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/replica/replica.h"
+#include "server/state/meta/placement.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr Moment kGreetEvery = 500 * net::kMillisecond;
+constexpr Moment kAskEvery = net::kSecond;
+constexpr Moment kPatience = 5 * net::kSecond;
+// The last node that joins at the beginning starts by then.
+constexpr Moment kJoinWithin = 10 * net::kSecond;
+constexpr std::size_t kGroupsMax = 6;
+constexpr HostNumber kZones = 3;
+
+bool serves(const SimNode& node) {
+  return node.state() == SimNode::State::kServing && !node.paused();
+}
+
+bool on_node(const std::vector<ReplicaId>& replicas, NodeId node) {
+  return std::ranges::find(replicas, node, &ReplicaId::node) != replicas.end();
+}
+
+// What place_replicas() needs to know.
+struct Places {
+  std::vector<server::PlacementNode> nodes;
+  std::vector<server::GroupReplicas> groups;
+};
+
+Places places_of(const net::RoutingTable& table) {
+  Places places;
+  for (const net::NodeRoute& node : table.nodes()) {
+    if (node.address.empty()) continue;
+    places.nodes.push_back(
+        {.node = node.replica.node, .zone = node.zone, .leaving = node.draining});
+  }
+  for (const auto& [group, route] : table.group_routes()) {
+    places.groups.push_back({.group = group, .nodes = {}});
+    for (const ReplicaId& each : route.replicas) places.groups.back().nodes.push_back(each.node);
+  }
+  return places;
+}
+
+bool same(const raft::Membership& members, const server::WantedMembers& catalogue) {
+  const server::WantedMembers wanted = server::keep_members(catalogue, members, {});
+  return !members.joint() && std::ranges::is_permutation(members.voters, wanted.voters) &&
+         std::ranges::is_permutation(members.learners, wanted.learners);
+}
+
+}  // namespace
+
+Growth::Growth(World& world, SimNetwork& network, std::vector<SimNode*> nodes, const Losses& losses)
+    : world_(world), network_(network), nodes_(std::move(nodes)), losses_(losses) {}
+
+void Growth::begin() {
+  Random random = world_.stream("joins");
+  for (SimNode* node : nodes_) {
+    if (!node->has_identity()) start_later(*node, draw_between(random, 0, kJoinWithin));
+  }
+  greet();
+}
+
+void Growth::start_later(SimNode& node, Moment wait) {
+  world_.queue.after(wait, [&node, life = node.lives()] {
+    if (node.lives() == life) node.start();
+  });
+}
+
+// As nodes do with each connection that they open.
+void Growth::greet() {
+  const bool zones = world_.seed() % 2 == 0;
+  for (SimNode* from : nodes_) {
+    if (!serves(*from)) continue;
+    const net::NodeRoute hello{.replica = from->self(),
+                               .address = node_address(from->number()),
+                               .start = from->lives(),
+                               .command_version = net::kCommandVersion,
+                               .zone = zones ? std::to_string(from->number() % kZones) : ""};
+    for (SimNode* to : nodes_) {
+      if (!serves(*to)) continue;
+      if (to != from && network_.link(from->number(), to->number()).blocked(world_.now())) continue;
+      to->host()->router().on_meta([hello](server::MetaGroup& meta) { meta.note_node(hello); });
+    }
+  }
+  check_voters();
+  check_deleted();
+  world_.queue.after(kGreetEvery, [this] { greet(); });
+}
+
+void Growth::check_voters() {
+  for (SimNode* node : nodes_) {
+    if (!serves(*node)) continue;
+    for (const server::Replica* replica : node->host()->replicas()) {
+      const raft::Core& core = replica->core();
+      Voters& known = voters_[replica->group()];
+      if (core.role() != raft::Role::kLeader || core.commit() < known.commit) continue;
+      const std::size_t now = core.membership_at(core.commit()).voters.size();
+      if (now < std::min(known.count, server::kReplicasPerGroup)) {
+        world_.violate(Verdict::kSafety, fmt::format("group {} has {} voters, and it had {}",
+                                                     replica->group().value(), now, known.count));
+      }
+      known = {.commit = core.commit(), .count = now};
+    }
+  }
+}
+
+void Growth::check_deleted() {
+  for (SimNode* node : nodes_) {
+    if (!serves(*node)) continue;
+    const auto seats = node->host()->router().seats();
+    std::erase_if(replicas_, [&](const auto& known) {
+      const auto& [group, replica] = known;
+      if (!node->has(replica)) return false;
+      const auto seat = seats->find(group);
+      if (seat != seats->end() && seat->second->self() == replica) return false;
+      if (is_member(group, replica)) {
+        world_.violate(Verdict::kSafety,
+                       fmt::format("node {} has deleted its replica of group {}, which is a member",
+                                   node->number(), group.value()));
+      }
+      return true;
+    });
+    for (const auto& [group, seat] : *seats) replicas_.emplace(group, seat->self());
+  }
+}
+
+bool Growth::is_member(GroupId group, const ReplicaId& replica) const {
+  std::size_t asked = 0;
+  std::size_t voters = 0;
+  for (SimNode* node : nodes_) {
+    if (!serves(*node)) continue;
+    for (const server::Replica* each : node->host()->replicas()) {
+      const raft::Membership& members = each->core().membership();
+      if (each->group() != group || !members.is_voter(each->core().self())) continue;
+      // Learners do not count: a leader with an old catalogue may add one that was told to go
+      // before.
+      if (!members.is_voter(replica)) return false;
+      ++asked;
+      voters = std::max(voters, members.voters.size());
+    }
+  }
+  return 2 * asked > voters;
+}
+
+SimNode* Growth::leader(const SimNode& from) const {
+  for (SimNode* node : nodes_) {
+    if (!serves(*node) || !node->host()->replicas().front()->admitting()) continue;
+    const bool cut = network_.link(from.number(), node->number()).blocked(world_.now()) ||
+                     network_.link(node->number(), from.number()).blocked(world_.now());
+    if (node == &from || !cut) return node;
+  }
+  return nullptr;
+}
+
+void Growth::join(SimNode& node) {
+  // The reply may never come.
+  node.later(kAskEvery, [this, &node] {
+    if (!node.has_identity()) join(node);
+  });
+  SimNode* const asked = leader(node);
+  if (asked == nullptr) return;
+  const server::AddNodeRequest request{
+      .incarnation = node.self().incarnation,
+      .address = node_address(node.number()),
+      .command_version = net::kCommandVersion,
+      .deadline_monotonic_us = asked->clocks().monotonic_us + kPatience};
+  asked->host()->router().on_meta([this, &node, request](server::MetaGroup& meta) {
+    meta.add_node(request, [this, &node, incarnation = request.incarnation](
+                               const std::expected<server::JoinOutcome, server::Refusal>& joined) {
+      const bool waits = node.self().incarnation == incarnation && !node.has_identity() &&
+                         node.state() == SimNode::State::kBooting;
+      if (!joined || !waits) return;
+      ++world_.faults["node joined"];
+      node.join(*joined);
+    });
+  });
+}
+
+void Growth::add_group(SimNode& leader) const {
+  if (leader.host()->router().table()->groups().size() >= kGroupsMax) return;
+  leader.host()->router().on_meta(
+      [this, deadline = leader.clocks().monotonic_us + kPatience](server::MetaGroup& meta) {
+        meta.add_groups(1, deadline,
+                        [this](const std::expected<std::uint32_t, server::Refusal>& groups) {
+                          if (groups) ++world_.faults["group added"];
+                        });
+      });
+}
+
+// A node without an address is replaced only if an operator removes it.
+bool Growth::greeted(const SimNode& node) const {
+  const Table newest = table();
+  return newest && std::ranges::any_of(newest->nodes(), [&](const net::NodeRoute& route) {
+           return route.replica == node.self() && !route.address.empty();
+         });
+}
+
+void Growth::wipe(SimNode& node, Moment wait) {
+  // The log of a node that is down may have members that no other one knows.
+  const bool known = std::ranges::all_of(
+      nodes_, [](const SimNode* each) { return serves(*each) || !each->has_data(); });
+  if (!known || !greeted(node) || !losses_.may_lose(node)) return;
+  // A leader may be about to give the vote to this node, because it was well a moment ago. With
+  // another voter missing that would be one too many.
+  if (losses_.any_missing()) return;
+  ++world_.faults["disk wiped"];
+  node.wipe(SimNode::Comeback::kAnotherNode);
+  start_later(node, wait);
+}
+
+void Growth::change(SimNode& node, Random& random) {
+  const std::uint64_t way = random.below(6);
+  const Moment replace_after = node.plan().replace_after_us;
+  const Moment wait = draw_between(random, 0, 3 * replace_after);
+  if (!serves(node)) return;
+  // A new group needs two of its three first voters to begin. So a run has either new groups or
+  // lost disks: two disks lost at once would be more than the group can bear.
+  const bool loses_disks = world_.seed() % 4 < 2;
+  if (way == 0 && loses_disks) return wipe(node, wait);
+  if (way == 1) {
+    ++world_.faults["node away for long"];
+    node.kill();
+    return start_later(node, replace_after + wait);
+  }
+  SimNode* const asked = leader(node);
+  if (asked == nullptr) return;
+  if (way == 2 && loses_disks) return;
+  if (way == 2 || way == 0) return add_group(*asked);
+  // Draining one of two nodes shrinks the cluster to a single copy, which no fault here may hit.
+  const auto members = asked->host()->router().table();
+  if (way == 3 && std::ranges::count(members->nodes(), false, &net::NodeRoute::draining) <= 2)
+    return;
+  const server::DrainNodeRequest request{
+      .node = node.self().node,
+      .draining = way == 3,
+      .deadline_monotonic_us = asked->clocks().monotonic_us + kPatience};
+  asked->host()->router().on_meta([this, request](server::MetaGroup& meta) {
+    meta.drain_node(
+        request,
+        [this,
+         request](const std::expected<std::vector<server::ReplicaMove>, server::Refusal>& moves) {
+          if (moves && request.draining) ++world_.faults["node drained"];
+        });
+  });
+}
+
+Growth::Table Growth::table() const {
+  Table newest;
+  for (SimNode* node : nodes_) {
+    if (node->state() != SimNode::State::kServing) continue;
+    Table table = node->host()->router().table();
+    if (table && (!newest || newest->epoch() < table->epoch())) newest = std::move(table);
+  }
+  return newest;
+}
+
+bool Growth::replaced(const SimNode& node) const {
+  const Table newest = table();
+  if (!newest) return false;
+  Places places = places_of(*newest);
+  for (server::PlacementNode& each : places.nodes) {
+    each.leaving = each.leaving || each.node == node.self().node;
+  }
+  if (std::ranges::count(places.nodes, false, &server::PlacementNode::leaving) <
+      std::ptrdiff_t{server::kReplicasPerGroup}) {
+    return true;
+  }
+  return std::ranges::none_of(newest->group_routes(), [&](const auto& group) {
+    return on_node(group.second.replicas, node.self().node);
+  });
+}
+
+namespace {
+
+// "1.1000, 4.2002 (without an address)"
+std::string places(const std::vector<ReplicaId>& replicas, const net::RoutingTable& table) {
+  std::vector<std::string> places;
+  for (const ReplicaId& replica : replicas) {
+    const bool known = std::ranges::any_of(table.nodes(), [&](const net::NodeRoute& node) {
+      return node.replica.node == replica.node && !node.address.empty();
+    });
+    places.push_back(fmt::format("{}.{}{}", replica.node.value(), replica.incarnation.value(),
+                                 known ? "" : " (without an address)"));
+  }
+  return fmt::format("{}", fmt::join(places, ", "));
+}
+
+}  // namespace
+
+std::string Growth::unfinished_on(SimNode& node, const net::RoutingTable& table) {
+  if (std::ranges::find(table.nodes(), node.self(), &net::NodeRoute::replica) ==
+      table.nodes().end()) {
+    return fmt::format("node {} does not belong to the cluster", node.number());
+  }
+  if (node.state() != SimNode::State::kServing) {
+    return fmt::format("node {} does not serve", node.number());
+  }
+  std::map<GroupId, const server::Replica*> here;
+  for (const server::Replica* replica : node.host()->replicas()) {
+    here.emplace(replica->group(), replica);
+  }
+  for (const auto& [group, route] : table.group_routes()) {
+    const auto found = here.find(group);
+    const bool wanted = group == kMetaGroup || on_node(route.replicas, node.self().node);
+    if (wanted != (found != here.end())) {
+      return fmt::format("node {} {} a replica of group {}, which is to be on {}", node.number(),
+                         wanted ? "lacks" : "still has", group.value(),
+                         places(route.replicas, table));
+    }
+    const server::WantedMembers members = server::wanted_members(&table, group);
+    if (wanted && !same(found->second->core().membership(), members)) {
+      return fmt::format("node {}, group {}: members are not voters {} and learners {}: {}",
+                         node.number(), group.value(), places(members.voters, table),
+                         places(members.learners, table), raft::describe(found->second->core()));
+    }
+  }
+  return {};
+}
+
+std::string Growth::unfinished() const {
+  const Table newest = table();
+  if (!newest) return "no node serves";
+  const Places places = places_of(*newest);
+  if (!server::place_replicas(places.nodes, places.groups).empty()) {
+    return "the catalogue wants replicas where they should not be";
+  }
+  for (SimNode* node : nodes_) {
+    if (std::string left = unfinished_on(*node, *newest); !left.empty()) return left;
+  }
+  return {};
+}
+
+}  // namespace lignum::jepsen

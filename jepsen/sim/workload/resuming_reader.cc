@@ -1,0 +1,292 @@
+#include "jepsen/sim/workload/resuming_reader.h"
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include <fmt/format.h>
+#include "jepsen/check/history.h"
+#include "jepsen/sim/checker/tail_order_checker.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/workload.h"
+#include "net/client/client.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr Moment kStayMost = 2 * net::kSecond;
+constexpr Moment kPauseMost = 200 * net::kMillisecond;
+// Shorter than the time that a run waits for open requests.
+constexpr Moment kSettleMax = 40 * net::kSecond;
+
+template <std::size_t n, class T>
+T pick(Random& random, const std::array<T, n>& values) {
+  return values.at(random.below(n));
+}
+
+// No fault explains these errors. (A bit that turns over in flight may look like another version.)
+constexpr std::array<Errc, 6> kWrong = {Errc::kInvalidArgument,  Errc::kNotFound,
+                                        Errc::kOffsetOutOfRange, Errc::kTrimmed,
+                                        Errc::kProtocol,         Errc::kInternal};
+
+// Asks for the same levels with a query, which the nodes evaluate for each record.
+void ask_with_query(TailOptions& options) {
+  const std::uint32_t mask = std::exchange(options.level_mask, 0xFFFFFFFFU);
+  const auto lowest = static_cast<std::uint8_t>(std::countr_zero(mask));
+  const auto highest = static_cast<std::uint8_t>(std::bit_width(mask) - 1);
+  options.query =
+      fmt::format("level:{}..{} -nothing:*", level_name(Level{lowest}), level_name(Level{highest}));
+  options.filter = [mask](const ReadRecord& record) {
+    return (level_bit(record.level) & mask) != 0;
+  };
+}
+
+}  // namespace
+
+Wanderer::Wanderer(Workload& workload, HostNumber host)
+    : workload_(workload),
+      world_(workload.world_),
+      host_(host),
+      random_(world_.stream(fmt::format("wanderer {}", host))) {}
+
+Wanderer::~Wanderer() = default;
+
+void Wanderer::start_client() {
+  client_.reset();
+  std::vector<std::string> endpoints = workload_.endpoints();
+  std::ranges::rotate(
+      endpoints, endpoints.begin() + static_cast<std::ptrdiff_t>(random_.below(endpoints.size())));
+  client_ = std::make_unique<SimClient>(world_, workload_.network_,
+                                        SimClientOptions{.host = host_,
+                                                         .endpoints = std::move(endpoints),
+                                                         .name = "wanderer",
+                                                         .seed = random_.next(),
+                                                         .producer = workload_.plan_.producer,
+                                                         .on_acknowledged = [] {}});
+}
+
+void Wanderer::begin() {
+  running_ = true;
+  start_client();
+  later();
+}
+
+void Wanderer::quiet() { running_ = false; }
+
+void Wanderer::settle() {
+  settle_by_ = world_.now() + kSettleMax;
+  // Closes the open tail at its next event.
+  leave_in_ = 0;
+  if (!witness_) later();
+}
+
+void Wanderer::later() {
+  world_.queue.after(draw_between(random_, 0, kPauseMost), [this, before = tails_] {
+    if (client_ && !witness_ && before == tails_ && (running_ || settle_by_)) go_on();
+  });
+}
+
+void Wanderer::go_on() {
+  if (settle_by_ && world_.now() > *settle_by_) {
+    settle_by_.reset();
+    return world_.violate(Verdict::kLiveness,
+                          "everything is healed, and a tail does not come to its end");
+  }
+  // A new client starts with another node.
+  if (random_.chance(1, 4)) start_client();
+  open();
+}
+
+Wanderer::Journey Wanderer::new_journey() {
+  Journey journey;
+  const auto& streams = workload_.streams_;
+  const bool all = reads_all_ || random_.chance(2, 3);
+  const std::size_t only = random_.below(streams.size());
+  if (!all && random_.chance(1, 3)) {
+    journey.shard = ShardNumber(static_cast<std::uint32_t>(random_.below(streams[only].shards)));
+  }
+  for (std::size_t i = 0; i < streams.size(); ++i) {
+    if (!all && i != only) continue;
+    journey.streams.push_back(streams[i].name);
+    for (std::uint32_t number = 0; number < streams[i].shards; ++number) {
+      if (journey.shard && *journey.shard != ShardNumber(number)) continue;
+      journey.places.shards[{.stream = streams[i].id, .shard = ShardNumber(number)}];
+    }
+  }
+  // The order of the names must not matter.
+  if (random_.chance(1, 2)) std::ranges::reverse(journey.streams);
+  return journey;
+}
+
+void Wanderer::choose_start(Journey& journey, TailOptions& options, Wanted& wanted) {
+  TailStart& start = options.start;
+  start.kind = TailStart::Kind::kEarliest;
+  if (settle_by_) return;
+  const std::uint64_t draw = random_.below(10);
+  const auto time = workload_.book_.draw_time(random_);
+  if (draw < 3 && time) {
+    start.kind = TailStart::Kind::kTime;
+    start.time = *time;
+    for (auto& [shard, place] : journey.places.shards) place.passing.since = *time;
+    wanted.since = *time;
+  } else if (draw < 4) {
+    start.kind = TailStart::Kind::kLatest;
+  } else if (draw < 6 && !workload_.plan_.unreadable) {
+    start.kind = TailStart::Kind::kLast;
+    start.count = random_.below(pick(random_, std::array<std::uint64_t, 3>{4, 50, 2000}));
+    options.follow = false;
+    last_count_ = start.count;
+    // Where the last records begin is checked when the tail has ended.
+    for (auto& [shard, place] : journey.places.shards) place.passing.called_after = kNever;
+  }
+}
+
+void Wanderer::choose_filter(TailOptions& options, Wanted& wanted) {
+  constexpr std::array<std::string_view, 6> kFilters = {"warn", "1..4",        "debug..info",
+                                                        "3",    "info..error", "trace"};
+  if (!settle_by_ && random_.chance(1, 2)) {
+    const auto mask = parse_level_filter(pick(random_, kFilters));
+    CHECK(mask.has_value());
+    options.level_mask = *mask;
+  }
+  wanted.labels = options.level_mask;
+  constexpr std::uint64_t kQueryEvery = 4;
+  if (options.level_mask != 0xFFFFFFFFU && tails_ % kQueryEvery == 0) ask_with_query(options);
+  if (settle_by_ || !random_.chance(1, 6)) return;
+  options.until = workload_.book_.draw_time(random_);
+  wanted.until = options.until.value_or(wanted.until);
+}
+
+void Wanderer::open() {
+  TailOptions options;
+  options.follow = !settle_by_ && random_.chance(2, 3);
+  options.skip_gaps = true;
+  options.buffer_bytes_max =
+      pick(random_, std::array<std::size_t, 3>{1, 200'000, options.buffer_bytes_max});
+  Wanted wanted;
+  if (reads_all_ || !journey_ || (!settle_by_ && random_.chance(1, 8))) {
+    journey_ = new_journey();
+    choose_start(*journey_, options, wanted);
+  } else {
+    options.start = {.kind = TailStart::Kind::kCursor, .cursor = journey_->cursor};
+  }
+  choose_filter(options, wanted);
+  options.streams = journey_->streams;
+  options.shard = journey_->shard;
+  start_ = options.start.kind;
+  follows_ = options.follow;
+  settled_ = false;
+  ends_ = workload_.book_.ends();
+  leave_in_ = cursor_in_ =
+      settle_by_ ? std::uint64_t{1} << 60
+                 : 1 + random_.below(pick(random_, std::array<std::uint64_t, 3>{4, 60, 2000}));
+  // Sometimes the reader dies later than it has stored its cursor.
+  if (random_.chance(1, 4)) leave_in_ += random_.below(20);
+  witness_ = std::make_unique<TailWitness>(workload_, journey_->places, wanted);
+  world_.tell(TraceKind::kOutcome, host_, 30, tails_, [&] {
+    return fmt::format("tail of kind {} from '{}', levels {:#x}, {}", static_cast<int>(start_),
+                       options.start.cursor, options.level_mask,
+                       options.follow ? "following" : "to the end");
+  });
+  const std::uint64_t number = ++tails_;
+  client_->open_tail(
+      options,
+      [this, number](SimTail& tail) {
+        if (number == tails_ && witness_) on_news(tail);
+      },
+      random_.chance(1, 2) ? TailRoute::kAnyNode : TailRoute::kLeaders);
+  if (settle_by_) return;
+  world_.queue.after(draw_between(random_, 0, kStayMost), [this, number] {
+    // At any position.
+    if (number == tails_ && witness_) leave_in_ = 0;
+  });
+}
+
+void Wanderer::on_news(SimTail& tail) {
+  if (!std::exchange(settled_, tail.reader.settled()) && settled_ &&
+      start_ == TailStart::Kind::kLatest) {
+    witness_->begin_here();
+  }
+  while (witness_) {
+    if (leave_in_ == 0) {
+      if (cursor_in_ > 0) keep_cursor(tail);
+      return leave(tail);
+    }
+    const auto next = tail.reader.next();
+    if (!next) return on_error(tail, next.error());
+    const auto& item = *next;
+    if (!item) return;
+    take(tail, *item);
+  }
+}
+
+void Wanderer::take(SimTail& tail, const ::lignum::Tail::Item& item) {
+  if (std::holds_alternative<::lignum::Tail::End>(item)) return on_end(tail);
+  if (const auto* const gap = std::get_if<Gap>(&item)) return witness_->take(*gap);
+  const auto* const record = std::get_if<ReadRecord>(&item);
+  CHECK(record != nullptr);
+  witness_->take(*record);
+  --leave_in_;
+  if (cursor_in_ == 0) return;
+  --cursor_in_;
+  if (cursor_in_ == 0) keep_cursor(tail);
+}
+
+void Wanderer::on_end(SimTail& tail) {
+  if (start_ == TailStart::Kind::kLast) {
+    witness_->end_last(last_count_, ends_);
+  } else {
+    witness_->end(ends_);
+  }
+  if (settle_by_ && std::exchange(reads_all_, true)) settle_by_.reset();
+  if (cursor_in_ > 0) keep_cursor(tail);
+  leave(tail);
+}
+
+void Wanderer::on_error(SimTail& tail, const Error& error) {
+  world_.tell(TraceKind::kOutcome, host_, 31, static_cast<std::uint64_t>(error.code()),
+              [&] { return "tail ended: " + error.describe(); });
+  const bool wrong = std::ranges::find(kWrong, error.code()) != kWrong.end();
+  if (wrong || (error.code() == Errc::kCorrupt && !workload_.plan_.unreadable)) {
+    world_.violate(Verdict::kSafety, "a tail ended with " + error.describe());
+  }
+  leave(tail);
+}
+
+void Wanderer::keep_cursor(const SimTail& tail) {
+  CHECK(journey_.has_value());
+  if (!tail.reader.settled()) return;
+  journey_->cursor = tail.reader.cursor();
+  journey_->places = witness_->places();
+  // Without follow each shard has its own end, so the next records may be older.
+  if (!follows_) journey_->places.last.reset();
+}
+
+void Wanderer::leave(SimTail& tail) {
+  CHECK(journey_.has_value());
+  // The tail never found its beginning, so there is no cursor.
+  if (journey_->cursor.empty()) journey_.reset();
+  tail.closed = true;
+  witness_.reset();
+  later();
+}
+
+}  // namespace lignum::jepsen

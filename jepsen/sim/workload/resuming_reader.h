@@ -1,0 +1,97 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/checker/tail_order_checker.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+class Workload;
+
+// A reader that keeps changing its tail: it opens a tail, takes the cursor after any record, and
+// continues from there with another tail, often on another node and with another filter.
+//
+// Owned by a Workload; has its own client and host. tail_order_checker.h adds what it reads to the
+// history. When all faults have ended, it reads everything once more.
+class Wanderer {
+ public:
+  // The workload must outlive this object.
+  Wanderer(Workload& workload, HostNumber host);
+  ~Wanderer();
+  Wanderer(const Wanderer&) = delete;
+  Wanderer& operator=(const Wanderer&) = delete;
+
+  // Opens tails from now on, until quiet().
+  void begin();
+  void quiet();
+  // All faults have ended: reads to the end, from the last cursor and then from the beginning. A
+  // breach if that takes too long.
+  void settle();
+  [[nodiscard]] bool idle() const { return !settle_by_; }
+  void finish() { client_.reset(); }
+
+ private:
+  // A cursor, the streams that it belongs to, and the position that it stands for.
+  struct Journey {
+    std::vector<std::string> streams;
+    std::optional<ShardNumber> shard;
+    std::string cursor;
+    ReaderPlaces places;
+  };
+
+  void start_client();
+  void later();
+  void go_on();
+  void open();
+  [[nodiscard]] Journey new_journey();
+  void choose_start(Journey& journey, TailOptions& options, Wanted& wanted);
+  void choose_filter(TailOptions& options, Wanted& wanted);
+  void on_news(SimTail& tail);
+  void take(SimTail& tail, const ::lignum::Tail::Item& item);
+  void on_error(SimTail& tail, const Error& error);
+  void on_end(SimTail& tail);
+  // The next tail continues from the present cursor.
+  void keep_cursor(const SimTail& tail);
+  void leave(SimTail& tail);
+
+  Workload& workload_;
+  World& world_;
+  const HostNumber host_;
+  Random random_;
+  std::unique_ptr<SimClient> client_;
+  bool running_ = false;
+  std::optional<Moment> settle_by_;
+  // In settle(): the last cursor was read to the end, and everything is read once more.
+  bool reads_all_ = false;
+
+  // Empty: the next tail begins a new journey.
+  std::optional<Journey> journey_;
+  // Of the open tail; null if there is none.
+  std::unique_ptr<TailWitness> witness_;
+  std::uint64_t tails_ = 0;
+  TailStart::Kind start_ = TailStart::Kind::kEarliest;
+  std::uint64_t last_count_ = 0;
+  bool follows_ = false;
+  bool settled_ = false;
+  // The acknowledged records when the tail was opened.
+  std::map<ShardKey, Offset> ends_;
+  // Records until the cursor is taken, and until the tail is closed.
+  std::uint64_t cursor_in_ = 0;
+  std::uint64_t leave_in_ = 0;
+};
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,211 @@
+#include "jepsen/sim/workload/retention_workload.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+
+#include <fmt/format.h>
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/world.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+namespace {
+
+constexpr std::string_view kName = "dated";
+constexpr Moment kDeadline = 5 * net::kSecond;
+// After all nodes were down, how long that was is known to within a pause or a late message.
+constexpr Moment kSlack = net::kSecond;
+// No clock goes astray as far.
+constexpr std::int64_t kFarFuture = std::int64_t{50} * 365 * 24 * 3600 * net::kSecond;
+// How long a tail may take to show a record, and retention to notice that it is too old.
+constexpr Moment kTailMax = 20 * net::kSecond;
+constexpr Moment kExpiryMax = 20 * net::kSecond;
+
+}  // namespace
+
+DatedStream::DatedStream(World& world, Moment kept, std::function<SimClient&()> client)
+    : world_(world),
+      kept_(kept),
+      client_(std::move(client)),
+      random_(world.stream("dated stream")),
+      shards_(static_cast<std::uint32_t>(2 + random_.below(2))) {}
+
+void DatedStream::begin() {
+  running_ = true;
+  later();
+}
+
+void DatedStream::later() {
+  const Moment pause = draw_between(random_, 20 * net::kMillisecond, 300 * net::kMillisecond);
+  world_.queue.after(pause, [this] {
+    if (!running_ && !settle_by_) return;
+    const ShardNumber shard(static_cast<std::uint32_t>(random_.below(shards_)));
+    if (settle_by_) {
+      watch_settling();
+    } else if (!id_) {
+      create();
+    } else if (random_.chance(1, 3)) {
+      look(shard);
+    } else if (random_.chance(1, 20)) {
+      ask_for_far_future(shard);
+    } else {
+      append();
+    }
+    later();
+  });
+}
+
+void DatedStream::create() {
+  net::Call call;
+  wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
+  request.set_name(std::string(kName));
+  request.set_shards(shards_);
+  request.set_retention_ms(kept_ / net::kMillisecond);
+  call.deadline = world_.now() + kDeadline;
+  call.done = [this](const net::CallResult& result) {
+    if (result.error || !result.response.has_create_stream()) return;
+    id_ = StreamId(result.response.create_stream().stream().id());
+  };
+  client_().call(std::move(call));
+}
+
+void DatedStream::append() {
+  Record record;
+  record.value = to_bytes("dated");
+  record.key = to_bytes(fmt::format("k{}", sequence_++));
+  const auto taken =
+      client_().append(kName, record, [this, invoked = world_.now()](const Result<AppendAck>& ack) {
+        if (ack) on_acked(*ack, invoked);
+      });
+  static_cast<void>(taken);
+}
+
+void DatedStream::on_acked(const AppendAck& ack, Moment invoked) {
+  appended_[ack.shard].emplace(ack.offset, invoked);
+  if (settle_by_) awaited_[ack.shard] = std::max(awaited_[ack.shard], ack.offset.next());
+}
+
+void DatedStream::look(ShardNumber shard) {
+  if (!id_) return;
+  net::Call call;
+  call.request.mutable_offsets()->set_stream(id_->value());
+  call.request.mutable_offsets()->set_shard(shard.value());
+  call.shard = ShardKey{.stream = *id_, .shard = shard};
+  call.deadline = world_.now() + kDeadline;
+  call.done = [this, shard](const net::CallResult& result) {
+    if (result.error || !result.response.has_offsets()) return;
+    on_start(shard, Offset(result.response.offsets().start_offset()));
+  };
+  client_().call(std::move(call));
+}
+
+void DatedStream::on_start(ShardNumber shard, Offset start) {
+  auto& appended = appended_[shard];
+  while (!appended.empty() && appended.begin()->first < start) {
+    const auto& [offset, invoked] = *appended.begin();
+    const Moment age = world_.now() - invoked;
+    if (age < kept_ - kSlack) {
+      world_.violate(
+          Verdict::kSafety,
+          fmt::format("retention has deleted a record after {} ms, which was to be kept for {}",
+                      age / net::kMillisecond, kept_ / net::kMillisecond));
+    }
+    appended.erase(appended.begin());
+  }
+}
+
+void DatedStream::ask_for_far_future(ShardNumber shard) {
+  const auto& appended = appended_[shard];
+  if (!id_ || appended.empty()) return;
+  const std::int64_t target = SimClock::kEpochUs + world_.now() + kFarFuture;
+  net::Call call;
+  wire::ReadRequest& request = *call.request.mutable_read();
+  request.set_stream(id_->value());
+  request.set_shard(shard.value());
+  request.set_from_offset(appended.rbegin()->first.value() + 1);
+  request.set_wait_ms(100);
+  request.set_close_us(target);
+  call.shard = ShardKey{.stream = *id_, .shard = shard};
+  call.deadline = world_.now() + kDeadline;
+  call.done = [this, target](const net::CallResult& result) {
+    if (result.error || !result.response.has_read()) return;
+    if (result.response.read().closed_time_us() < target) return;
+    world_.violate(Verdict::kSafety, "a reader has moved the time of a group by 50 years");
+  };
+  client_().call(std::move(call));
+}
+
+void DatedStream::settle() {
+  if (!id_) return;
+  settle_by_ = world_.now() + kTailMax + kept_ + kExpiryMax;
+  open_tail();
+  for (std::uint32_t i = 0; i < 4 * shards_; ++i) append();
+  world_.queue.after(kTailMax, [this] {
+    for (const auto& [shard, end] : awaited_) {
+      if (tailed_[shard] >= end) continue;
+      world_.violate(Verdict::kLiveness,
+                     fmt::format("a tail stands still: it is at {} of shard {}, which ends at {}",
+                                 tailed_[shard].value(), shard.value(), end.value()));
+    }
+  });
+  later();
+}
+
+void DatedStream::open_tail() {
+  TailOptions options;
+  options.streams = {std::string(kName)};
+  options.start.kind = TailStart::Kind::kEarliest;
+  options.follow = true;
+  options.skip_gaps = true;
+  client_().open_tail(options, [this](SimTail& tail) { on_tail_news(tail); });
+}
+
+void DatedStream::on_tail_news(SimTail& tail) {
+  while (true) {
+    const auto next = tail.reader.next();
+    if (!next) {
+      tail.closed = true;
+      // As a user would: a damaged node may not have found its shards again in time.
+      world_.queue.after(net::kSecond, [this] {
+        if (settle_by_) open_tail();
+      });
+      return;
+    }
+    const auto& item = *next;
+    if (!item) return;
+    if (const auto* const record = std::get_if<ReadRecord>(&*item)) {
+      tailed_[record->shard] = record->offset.next();
+    } else if (const auto* const gap = std::get_if<Gap>(&*item)) {
+      tailed_[gap->shard] = gap->to;
+    } else {
+      return;
+    }
+  }
+}
+
+void DatedStream::watch_settling() {
+  const bool gone =
+      std::ranges::all_of(appended_, [](const auto& shard) { return shard.second.empty(); });
+  const bool tailed = std::ranges::all_of(
+      awaited_, [this](const auto& shard) { return tailed_[shard.first] >= shard.second; });
+  if (gone && tailed) return settle_by_.reset();
+  if (settle_by_ && world_.now() >= *settle_by_) {
+    settle_by_.reset();
+    return world_.violate(Verdict::kLiveness,
+                          "retention leaves records that are older than asked for");
+  }
+  for (std::uint32_t shard = 0; shard < shards_; ++shard) look(ShardNumber(shard));
+}
+
+}  // namespace lignum::jepsen

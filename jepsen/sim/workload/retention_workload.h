@@ -1,0 +1,68 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/world.h"
+#include "net/client/call.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+// Uses a stream with a retention of a few seconds, while wall clocks are wrong (clock_skew.h).
+//
+// Owned by a Workload; uses the client of its first user. Nothing else uses the stream. It knows
+// when each record was really appended, and checks:
+//
+// - retention never deletes a record too early, and in the end deletes all;
+// - a tail over all shards makes progress, whatever the stamps of the records are;
+// - no reader can make a group use a time for its stamps that no clock has shown.
+class DatedStream {
+ public:
+  // The world must outlive this object. `client` is called again for every step.
+  DatedStream(World& world, Moment kept, std::function<SimClient&()> client);
+
+  // Runs steps until quiet().
+  void begin();
+  void quiet() { running_ = false; }
+  // All faults have ended: a tail must deliver new records, and then retention must delete
+  // everything.
+  void settle();
+  [[nodiscard]] bool idle() const { return !settle_by_; }
+
+ private:
+  void later();
+  void create();
+  void append();
+  void on_acked(const AppendAck& ack, Moment invoked);
+  // Asks for the first and the next offset of a shard.
+  void look(ShardNumber shard);
+  void on_start(ShardNumber shard, Offset start);
+  void ask_for_far_future(ShardNumber shard);
+  void open_tail();
+  void on_tail_news(SimTail& tail);
+  void watch_settling();
+
+  World& world_;
+  const Moment kept_;
+  const std::function<SimClient&()> client_;
+  Random random_;
+  std::uint32_t shards_;
+  bool running_ = false;
+  std::optional<StreamId> id_;
+  std::uint64_t sequence_ = 0;
+  // Earliest append times of the records that are not deleted.
+  std::map<ShardNumber, std::map<Offset, Moment>> appended_;
+
+  std::optional<Moment> settle_by_;
+  // By shard: the offset that the tail must reach, and its current one.
+  std::map<ShardNumber, Offset> awaited_;
+  std::map<ShardNumber, Offset> tailed_;
+};
+
+}  // namespace lignum::jepsen

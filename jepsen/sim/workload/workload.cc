@@ -1,0 +1,148 @@
+#include "jepsen/sim/workload/workload.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/sim_node.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/client_workload.h"
+#include "jepsen/sim/workload/resuming_reader.h"
+#include "jepsen/sim/workload/retention_workload.h"
+#include "jepsen/sim/workload/trim_workload.h"
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+Workload::Workload(World& world, SimNetwork& network, HostNumber nodes, const WorkloadPlan& plan)
+    : world_(world), network_(network), nodes_(nodes), plan_(plan) {}
+
+Workload::~Workload() = default;
+
+std::vector<std::string> Workload::endpoints() const {
+  std::vector<std::string> all;
+  all.reserve(nodes_);
+  for (HostNumber node = 0; node < nodes_; ++node) all.push_back(node_address(node));
+  return all;
+}
+
+void Workload::begin() {
+  CHECK(users_.empty() && plan_.users > 0);
+  for (std::uint32_t number = 0; number < plan_.users; ++number) {
+    users_.push_back(std::make_unique<User>(*this, nodes_ + number, number));
+  }
+  for (std::uint32_t number = 0; number < plan_.wanderers; ++number) {
+    wanderers_.push_back(std::make_unique<Wanderer>(*this, nodes_ + plan_.users + number));
+  }
+  create(0);
+}
+
+void Workload::create(std::size_t stream) {
+  if (stream == plan_.streams) {
+    running_ = true;
+    for (const auto& user : users_) user->begin();
+    for (const auto& wanderer : wanderers_) wanderer->begin();
+    begin_own_streams();
+    return;
+  }
+  const std::string name = fmt::format("stream-{}", stream);
+  net::Call call;
+  call.request.mutable_create_stream()->set_name(name);
+  call.request.mutable_create_stream()->set_shards(plan_.shards);
+  call.deadline = world_.now() + 10 * net::kSecond;
+  call.done = [this, stream, name](const net::CallResult& result) {
+    if (result.error || !result.response.has_create_stream()) {
+      world_.queue.after(100 * net::kMillisecond, [this, stream] { create(stream); });
+      return;
+    }
+    add({.name = name,
+         .id = StreamId(result.response.create_stream().stream().id()),
+         .shards = plan_.shards});
+    create(stream + 1);
+  };
+  users_.front()->client().call(std::move(call));
+}
+
+void Workload::begin_own_streams() {
+  const auto add = [this](OwnStream::Kind kind) {
+    own_streams_.push_back(std::make_unique<OwnStream>(
+        world_, kind, [this]() -> SimClient& { return users_.front()->client(); }));
+    own_streams_.back()->begin();
+  };
+  const bool remakes = world_.stream("remakes").chance(1, 4);
+  const bool retains = world_.stream("retains").chance(1, 4);
+  if (plan_.remakes.value_or(remakes)) add(OwnStream::Kind::kRemade);
+  if (plan_.retains.value_or(retains)) add(OwnStream::Kind::kRetained);
+  if (plan_.dated == 0) return;
+  dated_ = std::make_unique<DatedStream>(
+      world_, plan_.dated, [this]() -> SimClient& { return users_.front()->client(); });
+  dated_->begin();
+}
+
+void Workload::client_lost() {
+  for (const auto& stream : own_streams_) stream->client_lost();
+}
+
+std::set<StreamId> Workload::deleted_streams() const {
+  std::set<StreamId> deleted;
+  for (const auto& stream : own_streams_) {
+    deleted.insert(stream->deleted().begin(), stream->deleted().end());
+  }
+  return deleted;
+}
+
+void Workload::quiet() {
+  for (const auto& user : users_) user->quiet();
+  for (const auto& wanderer : wanderers_) wanderer->quiet();
+  for (const auto& stream : own_streams_) stream->quiet();
+  if (dated_) dated_->quiet();
+}
+
+void Workload::probe(std::function<void()> done) {
+  const auto left = std::make_shared<std::size_t>(users_.size() * plan_.streams * plan_.shards);
+  const auto ended = std::make_shared<std::function<void()>>(std::move(done));
+  for (const auto& user : users_) {
+    user->probe([this, left, ended] {
+      if (--*left > 0) return;
+      settle();
+      (*ended)();
+    });
+  }
+}
+
+void Workload::settle() {
+  for (const auto& stream : own_streams_) stream->settle();
+  if (dated_) dated_->settle();
+  for (const auto& wanderer : wanderers_) wanderer->settle();
+}
+
+bool Workload::idle() const {
+  return std::ranges::all_of(users_, [](const auto& user) { return user->idle(); }) &&
+         std::ranges::all_of(own_streams_, [](const auto& stream) { return stream->idle(); }) &&
+         (!dated_ || dated_->idle()) &&
+         std::ranges::all_of(wanderers_, [](const auto& wanderer) { return wanderer->idle(); });
+}
+
+void Workload::finish() {
+  for (const auto& user : users_) user->finish();
+  for (const auto& wanderer : wanderers_) wanderer->finish();
+}
+
+void Workload::kill_client(std::uint32_t user) {
+  if (running_) users_.at(user)->kill_client();
+}
+
+}  // namespace lignum::jepsen

@@ -1,0 +1,158 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/env/sim_client.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/record_registry.h"
+#include "jepsen/sim/workload/retention_workload.h"
+#include "jepsen/sim/workload/trim_workload.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+
+namespace lignum::jepsen {
+
+// Operations in percent. The rest are appends.
+struct WorkloadMix {
+  std::uint32_t conditional = 5;
+  std::uint32_t read = 15;
+  std::uint32_t trim = 0;
+};
+
+struct WorkloadPlan {
+  // Reads from disks may fail, so tails may skip unreadable records.
+  bool unreadable = false;
+  std::uint32_t users = 3;
+  std::uint32_t streams = 1;
+  std::uint32_t shards = 2;
+  // Pause between two operations of a user.
+  Moment pause_least = 2 * net::kMillisecond;
+  Moment pause_most = 60 * net::kMillisecond;
+  // Limit for the open appends of a user.
+  std::uint32_t in_flight_max = 16;
+  std::uint32_t burst_max = 4;
+  std::size_t value_bytes_max = 400;
+  WorkloadMix mix;
+  // Number of users that follow a tail over all streams.
+  std::uint32_t tails = 1;
+  // How often the client process of a user is killed, per million operations.
+  std::uint32_t kill_rate = 0;
+  net::ProducerSettings producer;
+  // Whether there is a stream that is deleted and created again, and one with a limited size
+  // (trim_workload.h). Empty: in one of four seeds each.
+  std::optional<bool> remakes{};
+  std::optional<bool> retains{};
+  // Retention time of the stream in retention_workload.h; 0: no such stream. Only if the clocks of
+  // the run count true time.
+  Moment dated = 0;
+  // Number of readers that change their tails (resuming_reader.h).
+  std::uint32_t wanderers = 0;
+};
+
+struct WorkloadCounts {
+  // Successful append calls.
+  std::uint64_t acked = 0;
+  // Acknowledged requests. Each one has a batch with the records of one or more calls.
+  std::uint64_t requests = 0;
+  std::uint64_t records = 0;
+  std::uint64_t unknown = 0;
+  std::uint64_t failed = 0;
+  std::uint64_t mismatches = 0;
+  std::uint64_t reads = 0;
+  std::uint64_t tailed = 0;
+  std::uint64_t killed = 0;
+};
+
+// A stream as the users know it.
+struct WorkloadStream {
+  std::string name;
+  StreamId id;
+  std::uint32_t shards = 0;
+};
+
+class User;
+class Wanderer;
+
+// The load of a simulated run: runs several users and records what they saw in one History.
+//
+// Each user has a client process that may be killed and replaced. Users append with an idempotent
+// producer, append conditionally, read linearizably, follow tails, and trim. Owned by a Run.
+class Workload {
+ public:
+  // The hosts nodes .. nodes + users - 1 of the network belong to the users, the next ones to the
+  // wanderers.
+  Workload(World& world, SimNetwork& network, HostNumber nodes, const WorkloadPlan& plan);
+  ~Workload();
+  Workload(const Workload&) = delete;
+  Workload& operator=(const Workload&) = delete;
+
+  // Creates the streams, however long that takes, then starts the users.
+  void begin();
+  // The users work with this stream, too.
+  void add(WorkloadStream stream) { streams_.push_back(std::move(stream)); }
+  [[nodiscard]] bool running() const { return running_; }
+  // Starts no new operations.
+  void quiet();
+  // Every user appends once to every shard. Calls `done` when all appends are acknowledged.
+  void probe(std::function<void()> done);
+  // Every append has its outcome.
+  [[nodiscard]] bool idle() const;
+  // Ends all open appends as unknown. Called last.
+  void finish();
+  // Kills the client process of a user. Called by Faults.
+  void kill_client(std::uint32_t user);
+
+  [[nodiscard]] History& history() { return history_; }
+  [[nodiscard]] RecordBook& book() { return book_; }
+  [[nodiscard]] const WorkloadCounts& counts() const { return counts_; }
+  [[nodiscard]] const std::vector<WorkloadStream>& streams() const { return streams_; }
+  [[nodiscard]] std::uint32_t users() const { return plan_.users; }
+  // Streams whose deletion was acknowledged. No shard of them may exist at the end.
+  [[nodiscard]] std::set<StreamId> deleted_streams() const;
+
+ private:
+  friend class User;
+  friend class TailWitness;
+  friend class Wanderer;
+  friend class Backups;
+
+  // Lets every reader read to the end of the log once more.
+  void settle();
+  void create(std::size_t stream);
+  void begin_own_streams();
+  // The client of the first user was killed. The separate streams use it, too.
+  void client_lost();
+  [[nodiscard]] std::uint32_t new_client() { return next_client_++; }
+  // Returns the number of a new tail in the history.
+  [[nodiscard]] std::uint32_t new_tail() { return next_tail_++; }
+  [[nodiscard]] std::vector<std::string> endpoints() const;
+
+  World& world_;
+  SimNetwork& network_;
+  const HostNumber nodes_;
+  const WorkloadPlan plan_;
+  History history_;
+  WorkloadCounts counts_;
+  RecordBook book_;
+  std::vector<WorkloadStream> streams_;
+  // Must outlive the clients, which call them back.
+  std::vector<std::unique_ptr<OwnStream>> own_streams_;
+  std::unique_ptr<DatedStream> dated_;
+  std::vector<std::unique_ptr<User>> users_;
+  std::vector<std::unique_ptr<Wanderer>> wanderers_;
+  std::uint32_t next_client_ = 1;
+  std::uint32_t next_tail_ = kHistoryClientsMax / 2;
+  bool running_ = false;
+};
+
+}  // namespace lignum::jepsen

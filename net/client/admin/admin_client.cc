@@ -1,0 +1,858 @@
+#include "net/client/admin/admin_client.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <future>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "net/client/admin/admin_types.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/proto/access.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
+#include "net/proto/consumers.pb.h"
+#include "net/proto/moves.pb.h"
+#include "net/routing/hash_ring.h"
+#include "net/wire/message.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+namespace {
+
+// True if a node that has the shard described it.
+bool is_described(const StreamDescription::Shard& shard) {
+  return !shard.elsewhere && !shard.unavailable;
+}
+
+// The shards of one bulk request for sizes.
+struct SizeRequest {
+  std::vector<std::pair<StreamDescription*, StreamDescription::Shard*>> shards;
+  std::future<CallResult> result;
+
+  [[nodiscard]] wire::Request encode() const {
+    wire::Request request;
+    wire::BulkRequest& bulk = *request.mutable_bulk();
+    bulk.mutable_offsets()->set_with_bytes(true);
+    for (const auto& [stream, shard] : shards) {
+      bulk.set_group(shard->group.value());
+      wire::BulkShard& asked = *bulk.add_shards();
+      asked.set_stream(stream->id.value());
+      asked.set_shard(shard->number.value());
+    }
+    return request;
+  }
+
+  // Waits for the reply. Returns the streams with shards that the node has declined.
+  [[nodiscard]] std::vector<StreamDescription*> finish() {
+    const CallResult reply = result.get();
+    const auto& results = reply.response.bulk().results();
+    std::vector<StreamDescription*> declined;
+    if (reply.error || std::cmp_not_equal(results.size(), shards.size())) {
+      for (const auto& [stream, shard] : shards) {
+        shard->unavailable = reply.error.value_or(wrong_answer());
+      }
+      return declined;
+    }
+    auto next = shards.begin();
+    for (const wire::BulkResult& each : results) {
+      const auto [stream, shard] = *next++;
+      if (!each.has_offsets()) declined.push_back(stream);
+      shard->start = Offset(each.offsets().start_offset());
+      shard->next = Offset(each.offsets().watermark());
+      shard->bytes = each.offsets().bytes();
+      shard->last_append = each.offsets().watermark_after_us();
+    }
+    return declined;
+  }
+};
+
+std::vector<SizeRequest> size_requests(std::span<StreamDescription> streams) {
+  std::vector<SizeRequest> requests;
+  // The request of each group that is being filled.
+  std::map<GroupId, std::size_t> open;
+  for (StreamDescription& stream : streams) {
+    for (StreamDescription::Shard& shard : stream.shards) {
+      const auto [at, is_new] = open.try_emplace(shard.group, requests.size());
+      if (is_new) requests.emplace_back();
+      auto& shards = requests[at->second].shards;
+      shards.emplace_back(&stream, &shard);
+      if (shards.size() == kBulkShardsMax) open.erase(at);
+    }
+  }
+  return requests;
+}
+
+}  // namespace
+
+Result<wire::StreamInfo> AskingClient::resolve(std::string_view name) {
+  wire::Request request;
+  request.mutable_resolve()->add_names(std::string(name));
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  const auto& streams = response.resolve().streams();
+  const auto found = std::ranges::find(streams, name, &wire::StreamInfo::name);
+  if (found == streams.end()) {
+    return fail(Errc::kNotFound, "stream '" + std::string(name) + "' does not exist");
+  }
+  return *found;
+}
+
+Result<StreamDescription> AskingClient::create_stream(std::string_view name,
+                                                      StreamOptions options) {
+  // The server checks the whole name. This check gives a better message.
+  if (name.starts_with('-')) {
+    return fail(Errc::kInvalidArgument,
+                "a stream name must not begin with '-': a command line takes it for a flag");
+  }
+  wire::Request request;
+  wire::CreateStreamRequest& body = *request.mutable_create_stream();
+  body.set_name(std::string(name));
+  if (options.shards) {
+    body.set_shards(*options.shards);
+  }
+  if (options.retention) {
+    body.set_retention_ms(options.retention->count() < 0 ? -1 : options.retention->count());
+  }
+  if (options.retention_bytes) {
+    body.set_retention_bytes(*options.retention_bytes);
+  }
+  for (const auto& [setting, value] : options.config) {
+    wire::ConfigEntry& entry = *body.add_config();
+    entry.set_name(setting);
+    entry.set_value(value);
+  }
+  // Safe to repeat: creating an existing stream with the same settings returns it.
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_create_stream()) {
+    return std::unexpected(wrong_answer());
+  }
+  return description_of(response.create_stream().stream());
+}
+
+Result<StreamDescription> AskingClient::change_stream(std::string_view name,
+                                                      StreamChanges changes) {
+  wire::Request request;
+  wire::ChangeStreamRequest& body = *request.mutable_change_stream();
+  body.set_name(std::string(name));
+  if (changes.retention) {
+    body.set_retention_ms(changes.retention->count() < 0 ? -1 : changes.retention->count());
+  }
+  if (changes.retention_bytes) {
+    body.set_retention_bytes(*changes.retention_bytes);
+  }
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_change_stream()) {
+    return std::unexpected(wrong_answer());
+  }
+  return description_of(response.change_stream().stream());
+}
+
+Result<std::vector<StreamDescription>> AskingClient::list_streams() {
+  return list_admitted([](const StreamDescription&) { return Result<void>(); });
+}
+
+Result<std::vector<StreamDescription>> AskingClient::list_admitted(
+    const std::function<Result<void>(const StreamDescription&)>& admit) {
+  std::vector<StreamDescription> streams;
+  std::string after;
+  bool unconfirmed = false;
+  for (bool more = true; more;) {
+    wire::Request request;
+    request.mutable_list_streams()->set_after(after);
+    TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+    if (!response.has_list_streams()) {
+      return std::unexpected(wrong_answer());
+    }
+    const wire::ListStreamsReply& page = response.list_streams();
+    unconfirmed = unconfirmed || page.unconfirmed();
+    // An empty list could not carry the mark.
+    if (page.unconfirmed() && page.streams().empty()) {
+      return fail(Errc::kUnavailable,
+                  "the node knows no stream, but cannot reach a leader of group 0 to confirm that; "
+                  "see 'logctl cluster status'");
+    }
+    for (const wire::StreamInfo& stream : page.streams()) {
+      // The names must ascend, or a faulty server could keep this loop running for ever.
+      if (stream.name() <= after) {
+        return std::unexpected(wrong_answer());
+      }
+      after = stream.name();
+      TRY(admit(streams.emplace_back(description_of(stream))));
+      streams.back().unconfirmed = unconfirmed;
+    }
+    more = page.more() && page.streams_size() > 0;
+  }
+  return streams;
+}
+
+Result<StreamDescription> AskingClient::describe_stream(std::string_view name) {
+  wire::Request request;
+  request.mutable_describe_stream()->set_name(std::string(name));
+  TRY_ASSIGN(response, ask(request, std::nullopt, Retry::kIdempotent));
+  if (!response.has_describe_stream()) {
+    return std::unexpected(wrong_answer());
+  }
+  StreamDescription stream = description_of(response.describe_stream());
+  if (reaches_other_nodes()) complete(request, stream);
+  return stream;
+}
+
+void AskingClient::measure_streams(std::span<StreamDescription> streams) {
+  // All groups are asked at once, so that several without a node cost one time limit together.
+  std::vector<SizeRequest> requests = size_requests(streams);
+  const Retry retry = reaches_other_nodes() ? Retry::kIdempotent : Retry::kNever;
+  for (SizeRequest& request : requests) {
+    request.result = begin_to_ask(request.encode(), std::nullopt, retry, {});
+  }
+  std::set<StreamDescription*> declined;
+  for (SizeRequest& request : requests) {
+    for (StreamDescription* const stream : request.finish()) declined.insert(stream);
+  }
+  // These have moved shards, or were just created or deleted. A group that does not answer is
+  // waited for only once.
+  std::map<GroupId, Error> silent;
+  for (StreamDescription* const stream : declined) {
+    std::optional<Error> trouble;
+    for (const StreamDescription::Shard& shard : stream->shards) {
+      if (shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
+      if (silent.contains(shard.group)) trouble = silent.at(shard.group);
+    }
+    auto described = trouble ? std::unexpected(*trouble) : describe_stream(stream->name);
+    if (described) stream->shards = std::move(described->shards);
+    for (StreamDescription::Shard& shard : stream->shards) {
+      if (described && shard.unavailable) silent.emplace(shard.group, *shard.unavailable);
+      if (!described) shard.unavailable = described.error();
+    }
+  }
+}
+
+Result<StreamDescription> AskingClient::describe_sections(std::string_view name) {
+  std::vector<StreamDescription::Shard> earlier;
+  for (std::uint32_t from = 0;;) {
+    wire::Request request;
+    request.mutable_describe_stream()->set_name(std::string(name));
+    request.mutable_describe_stream()->set_sections_from(from);
+    TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+    if (!response.has_describe_stream()) return std::unexpected(wrong_answer());
+    StreamDescription page = description_of(response.describe_stream());
+    page.shards.insert(page.shards.begin(), earlier.begin(), earlier.end());
+    if (!response.describe_stream().more()) return page;
+    // The numbers must ascend, or a faulty server could keep this loop running for ever.
+    if (page.shards.empty() || page.shards.back().number.value() + 1 <= from) {
+      return std::unexpected(wrong_answer());
+    }
+    from = page.shards.back().number.value() + 1;
+    earlier = std::move(page.shards);
+  }
+}
+
+void AskingClient::complete(const wire::Request& request, StreamDescription& stream) {
+  // One node of each group describes all its shards. All are asked at once, so that several groups
+  // without a node cost one time limit together.
+  std::map<GroupId, std::future<CallResult>> asked;
+  for (const StreamDescription::Shard& shard : stream.shards) {
+    if (is_described(shard) || asked.contains(shard.group)) continue;
+    wire::Request again = request;
+    again.mutable_describe_stream()->set_shard(shard.number.value());
+    asked.emplace(shard.group, begin_to_ask(std::move(again),
+                                            ShardKey{.stream = stream.id, .shard = shard.number},
+                                            Retry::kIdempotent, {}));
+  }
+  for (auto& [group, answer] : asked) {
+    const CallResult result = answer.get();
+    const StreamDescription there = description_of(result.response.describe_stream());
+    for (StreamDescription::Shard& shard : stream.shards) {
+      if (shard.group != group) continue;
+      const std::size_t number = shard.number.value();
+      if (number < there.shards.size() && is_described(there.shards[number])) {
+        shard = there.shards[number];
+      } else if (!shard.unavailable) {
+        shard.unavailable = result.error.value_or(
+            Error(Errc::kUnavailable, "the node that was asked has no replica of it; try again"));
+      }
+    }
+  }
+}
+
+Result<Offset> AskingClient::trim(std::string_view stream, ShardNumber shard, Offset before) {
+  TRY_ASSIGN(info, resolve(stream));
+  wire::Request request;
+  wire::TrimRequest& body = *request.mutable_trim();
+  body.set_stream(info.id());
+  body.set_shard(shard.value());
+  body.set_before_offset(before.value());
+  // Safe to repeat: the first kept offset never decreases.
+  TRY_ASSIGN(response,
+             ask(std::move(request), ShardKey{.stream = StreamId(info.id()), .shard = shard},
+                 Retry::kIdempotent));
+  if (!response.has_trim()) {
+    return std::unexpected(wrong_answer());
+  }
+  return Offset(response.trim().start_offset());
+}
+
+Result<void> AskingClient::delete_stream(std::string_view name) {
+  wire::Request request;
+  request.mutable_delete_stream()->set_name(std::string(name));
+  // Not safe to repeat: it could delete a new stream with the same name.
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  if (!response.has_delete_stream()) {
+    return std::unexpected(wrong_answer());
+  }
+  return {};
+}
+
+// The part of AskingClient that manages nodes.
+
+Result<wire::Response> AskingClient::ask(wire::Request request, std::optional<ShardKey> shard,
+                                         Retry retry, Payload payload) {
+  CallResult result = begin_to_ask(std::move(request), shard, retry, std::move(payload)).get();
+  if (result.error) {
+    return std::unexpected(*result.error);
+  }
+  return std::move(result.response);
+}
+
+Result<NodeStat> AskingClient::stat() {
+  wire::Request request;
+  request.mutable_stat();
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_stat()) {
+    return std::unexpected(wrong_answer());
+  }
+  return stat_of(response.stat());
+}
+
+Result<std::vector<ClusterMember>> AskingClient::members() {
+  wire::Request request;
+  request.mutable_cluster();
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_cluster()) return std::unexpected(wrong_answer());
+  std::vector<ClusterMember> members;
+  for (const wire::ClusterNode& node : response.cluster().nodes()) {
+    members.push_back({.node = NodeId(node.node()),
+                       .address = node.address(),
+                       .zone = node.zone(),
+                       .draining = node.draining()});
+  }
+  return members;
+}
+
+Result<Epoch> AskingClient::wait_for_change(Epoch known) {
+  wire::Request request;
+  request.mutable_cluster()->set_above_epoch(known.value());
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_cluster()) return std::unexpected(wrong_answer());
+  return Epoch(response.cluster().epoch());
+}
+
+Result<void> AskingClient::remove_node(NodeId node) {
+  wire::Request request;
+  request.mutable_remove_node()->set_node(node.value());
+  TRY(ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  return {};
+}
+
+Result<std::vector<ReplicaMove>> AskingClient::drain_node(NodeId node, bool dry_run) {
+  wire::Request request;
+  request.mutable_drain_node()->set_node(node.value());
+  request.mutable_drain_node()->set_draining(true);
+  request.mutable_drain_node()->set_dry_run(dry_run);
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_drain_node()) return std::unexpected(wrong_answer());
+  std::vector<ReplicaMove> moves;
+  for (const wire::ReplicaMove& move : response.drain_node().moves()) {
+    moves.push_back(
+        {.group = GroupId(move.group()), .from = NodeId(move.from()), .to = NodeId(move.to())});
+  }
+  return moves;
+}
+
+Result<void> AskingClient::undrain_node(NodeId node) {
+  wire::Request request;
+  request.mutable_drain_node()->set_node(node.value());
+  TRY(ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  return {};
+}
+
+Result<std::uint32_t> AskingClient::add_groups(std::uint32_t count) {
+  wire::Request request;
+  request.mutable_add_groups()->set_count(count);
+  // A repetition would add them twice.
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  if (!response.has_add_groups()) return std::unexpected(wrong_answer());
+  return response.add_groups().groups();
+}
+
+Result<std::string> AskingClient::set_log_level(std::string_view level) {
+  wire::Request request;
+  request.mutable_set_log_level()->set_level(std::string(level));
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  if (!response.has_set_log_level()) {
+    return std::unexpected(wrong_answer());
+  }
+  return response.set_log_level().previous();
+}
+
+namespace {
+
+// The part of AskingClient that manages users.
+
+wire::User encode_user(const User& user) {
+  wire::User out;
+  out.set_name(user.name);
+  for (const AccessRule& rule : user.rules) {
+    wire::Rule& encoded = *out.add_rules();
+    encoded.set_right(rule.right);
+    encoded.set_names(rule.names);
+  }
+  out.set_write_rate(user.write_rate);
+  out.set_read_rate(user.read_rate);
+  out.set_search_cpu(user.search_cpu);
+  if (user.max_shards) out.set_max_shards(*user.max_shards);
+  return out;
+}
+
+User decode_user(const wire::User& user) {
+  User out{.name = user.name(),
+           .rules = {},
+           .write_rate = user.write_rate(),
+           .read_rate = user.read_rate(),
+           .search_cpu = user.search_cpu(),
+           .max_shards = user.has_max_shards() ? std::optional(user.max_shards()) : std::nullopt,
+           .keys = {}};
+  for (const wire::Rule& rule : user.rules()) out.rules.emplace_back(rule.right(), rule.names());
+  for (const wire::UserKey& key : user.keys()) {
+    out.keys.push_back(
+        {.number = key.number(), .created = key.created_us(), .used = key.used_us()});
+  }
+  return out;
+}
+
+NewKey key_of(const wire::UsersReply& reply) {
+  return {.key = reply.key(), .cluster_key = reply.cluster_key()};
+}
+
+}  // namespace
+
+Result<wire::UsersReply> AskingClient::change_users(wire::UsersRequest change) {
+  wire::Request request;
+  *request.mutable_users() = std::move(change);
+  // Not safe to repeat: a second attempt would fail, or make a second key.
+  TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kUnlessStarted));
+  if (!response.has_users()) return std::unexpected(wrong_answer());
+  return std::move(*response.mutable_users());
+}
+
+Result<std::vector<User>> AskingClient::list_users() {
+  std::vector<User> users;
+  std::string after;
+  for (bool more = true; more;) {
+    wire::Request request;
+    request.mutable_users()->set_after(after);
+    TRY_ASSIGN(response, ask(std::move(request), std::nullopt, Retry::kIdempotent));
+    if (!response.has_users()) return std::unexpected(wrong_answer());
+    for (const wire::User& user : response.users().users()) {
+      // The names must ascend, or a faulty server could keep this loop running for ever.
+      if (user.name() <= after) return std::unexpected(wrong_answer());
+      after = user.name();
+      users.push_back(decode_user(user));
+    }
+    more = response.users().more() && response.users().users_size() > 0;
+  }
+  return users;
+}
+
+Result<NewKey> AskingClient::add_user(const User& user) {
+  wire::UsersRequest change;
+  *change.mutable_add() = encode_user(user);
+  TRY_ASSIGN(reply, change_users(std::move(change)));
+  return key_of(reply);
+}
+
+Result<void> AskingClient::set_user(const User& user) {
+  wire::UsersRequest change;
+  *change.mutable_set() = encode_user(user);
+  TRY(change_users(std::move(change)));
+  return {};
+}
+
+Result<void> AskingClient::remove_user(std::string_view name) {
+  wire::UsersRequest change;
+  change.set_remove(std::string(name));
+  TRY(change_users(std::move(change)));
+  return {};
+}
+
+Result<NewKey> AskingClient::add_key(std::string_view user) {
+  wire::UsersRequest change;
+  change.set_add_key(std::string(user));
+  TRY_ASSIGN(reply, change_users(std::move(change)));
+  return key_of(reply);
+}
+
+Result<void> AskingClient::remove_key(std::string_view user, std::uint32_t number) {
+  wire::UsersRequest change;
+  change.mutable_remove_key()->set_user(std::string(user));
+  change.mutable_remove_key()->set_number(number);
+  TRY(change_users(std::move(change)));
+  return {};
+}
+
+namespace {
+
+// All of these requests are safe to repeat.
+Result<wire::ShardsReply> ask_about_shards(AskingClient& client, wire::ShardsRequest wish) {
+  wire::Request request;
+  *request.mutable_shards() = std::move(wish);
+  TRY_ASSIGN(response, client.ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_shards()) return std::unexpected(wrong_answer());
+  return std::move(*response.mutable_shards());
+}
+
+ShardLoad decode_load(const wire::ShardLoad& shard) {
+  ShardLoad load{.stream = shard.name(),
+                 .shard = ShardNumber(shard.shard()),
+                 .group = GroupId(shard.group()),
+                 .bytes = shard.rate().bytes(),
+                 .records = shard.rate().records(),
+                 .batches = shard.rate().batches()};
+  if (shard.has_leader()) load.leader = NodeId(shard.leader());
+  if (shard.has_planned_group()) load.planned_group = GroupId(shard.planned_group());
+  for (const std::uint32_t group : shard.older_groups()) load.older_groups.emplace_back(group);
+  return load;
+}
+
+Balance::Move decode_move(const wire::BalanceMove& move) {
+  return {.stream = move.stream(),
+          .shard = ShardNumber(move.shard()),
+          .from = GroupId(move.from()),
+          .to = GroupId(move.to()),
+          .reason = move.reason(),
+          .time = move.time_us()};
+}
+
+}  // namespace
+
+Result<ShardLoads> AskingClient::shard_loads(std::string_view stream) {
+  wire::ShardsRequest wish;
+  wish.mutable_load()->set_stream(std::string(stream));
+  TRY_ASSIGN(reply, ask_about_shards(*this, std::move(wish)));
+  ShardLoads loads{.shards = {},
+                   .more = reply.more(),
+                   .missing = {reply.missing().begin(), reply.missing().end()}};
+  for (const wire::ShardLoad& shard : reply.shards()) {
+    loads.shards.push_back(decode_load(shard));
+    if (!stream.empty()) loads.shards.back().stream = stream;
+  }
+  return loads;
+}
+
+Result<ShardMoved> AskingClient::move_shard(std::string_view stream, ShardNumber shard,
+                                            GroupId group) {
+  wire::ShardsRequest wish;
+  wish.mutable_move()->set_stream(std::string(stream));
+  wish.mutable_move()->set_shard(shard.value());
+  wish.mutable_move()->set_group(group.value());
+  TRY_ASSIGN(reply, ask_about_shards(*this, std::move(wish)));
+  return ShardMoved{.moved = reply.move().moved(),
+                    .withdrawn = reply.move().withdrawn(),
+                    .first = Offset(reply.move().first_offset()),
+                    .paused = std::chrono::microseconds(reply.move().paused_us())};
+}
+
+Result<Balance> AskingClient::balance(std::optional<bool> on) {
+  wire::ShardsRequest wish;
+  wire::BalanceWish& body = *wish.mutable_balance();
+  if (on) body.set_on(*on);
+  TRY_ASSIGN(reply, ask_about_shards(*this, std::move(wish)));
+  const wire::BalanceState& state = reply.balance();
+  Balance found{.on = state.on(),
+                .remarks = {state.remarks().begin(), state.remarks().end()},
+                .done = {},
+                .next = {},
+                .acts = state.acts()};
+  for (const wire::BalanceMove& move : state.done()) found.done.push_back(decode_move(move));
+  for (const wire::BalanceMove& move : state.next()) found.next.push_back(decode_move(move));
+  for (const wire::GroupLoad& group : state.groups()) {
+    Balance::Group& out = found.groups.emplace_back();
+    out.id = GroupId(group.group());
+    out.load = group.load();
+    if (group.has_leader()) out.leader = NodeId(group.leader());
+    for (const std::uint32_t node : group.nodes()) out.nodes.emplace_back(node);
+  }
+  return found;
+}
+
+namespace {
+
+// Requests for the ends of shards that are on their way together.
+constexpr std::size_t kLagsAtOnce = 1024;
+
+Error no_such_consumers(std::string_view name) {
+  return {Errc::kNotFound, fmt::format("consumer group '{}' does not exist", name)};
+}
+
+wire::Request consumers_request(std::string_view name) {
+  wire::Request request;
+  request.mutable_consumers()->set_name(std::string(name));
+  return request;
+}
+
+// Returns the stream that keeps the consumer groups; nothing if there has never been one.
+Result<std::optional<wire::StreamInfo>> find_home(AskingClient& client, std::string_view name,
+                                                  const wire::FindConsumers& how) {
+  wire::Request request = consumers_request(name);
+  *request.mutable_consumers()->mutable_find() = how;
+  TRY_ASSIGN(response, client.ask(std::move(request), std::nullopt, Retry::kIdempotent));
+  if (!response.has_consumers()) return std::unexpected(wrong_answer());
+  if (response.consumers().home().shards().empty()) return std::nullopt;
+  return response.consumers().home();
+}
+
+ShardKey shard_in(const wire::StreamInfo& home, std::string_view name) {
+  return {.stream = StreamId(home.id()),
+          .shard = shard_of_key(std::as_bytes(std::span(name)),
+                                static_cast<std::uint32_t>(home.shards_size()))};
+}
+
+ConsumerGroup consumers_of(const wire::ConsumerGroupInfo& info) {
+  ConsumerGroup group{.name = info.name(),
+                      .state = info.state(),
+                      .protocol = info.protocol(),
+                      .active = info.active_us()};
+  for (const wire::ConsumerInfo& each : info.members()) {
+    group.members.push_back({.id = each.id(),
+                             .instance = each.instance(),
+                             .client = each.client(),
+                             .host = each.host()});
+  }
+  std::string stream;
+  for (const wire::ConsumedShard& each : info.shards()) {
+    if (!each.stream_name().empty()) stream = each.stream_name();
+    ConsumerGroup::Shard shard{.stream = stream,
+                               .stream_id = StreamId(each.stream()),
+                               .number = ShardNumber(each.shard())};
+    if (each.has_committed())
+      shard.committed = Offset(static_cast<std::uint64_t>(each.committed()));
+    if (each.has_member() && each.member() < group.members.size()) {
+      shard.member = group.members[each.member()].id;
+    }
+    group.shards.push_back(std::move(shard));
+  }
+  std::ranges::sort(group.shards, {},
+                    [](const auto& each) { return std::tie(each.stream, each.number); });
+  return group;
+}
+
+std::future<CallResult> ask_for_page(AskingClient& client, std::string_view name, ShardKey shard,
+                                     const std::string& after) {
+  wire::Request request = consumers_request(name);
+  wire::ListConsumers& list = *request.mutable_consumers()->mutable_list();
+  list.set_shard(shard.shard.value());
+  list.set_after(after);
+  return client.begin_to_ask(std::move(request), shard, Retry::kIdempotent, {});
+}
+
+// Adds the consumer groups of one shard, whose first page was asked for.
+Result<void> add_pages(AskingClient& client, ShardKey shard, std::future<CallResult> first,
+                       std::vector<ConsumerGroup>& groups) {
+  std::string after;
+  for (CallResult result = first.get();; result = ask_for_page(client, {}, shard, after).get()) {
+    if (result.error) return std::unexpected(*result.error);
+    wire::ConsumerGroups page;
+    const Bytes bytes = result.payload.bytes();
+    if (!page.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+      return std::unexpected(wrong_answer());
+    }
+    for (const wire::ConsumerGroupInfo& info : page.groups()) {
+      // The names must ascend, or a faulty server could keep this loop running for ever.
+      if (info.name() <= after) return std::unexpected(wrong_answer());
+      after = info.name();
+      groups.push_back(consumers_of(info));
+    }
+    if (!page.more() || page.groups().empty()) return {};
+  }
+}
+
+wire::Request offsets_request(ShardKey shard) {
+  wire::Request request;
+  wire::OffsetsRequest& body = *request.mutable_offsets();
+  body.set_stream(shard.stream.value());
+  body.set_shard(shard.shard.value());
+  body.set_linearizable(true);
+  return request;
+}
+
+void set_lag(const CallResult& result, ConsumerGroup::Shard& shard) {
+  shard.unavailable = result.error;
+  if (result.error) return;
+  const wire::OffsetsReply& reply = result.response.offsets();
+  shard.start = Offset(reply.start_offset());
+  shard.next = Offset(reply.watermark());
+  if (!shard.committed || !reply.has_offset()) return;
+  shard.lag_records = reply.watermark() - reply.offset();
+  if (reply.has_offset_time_us()) {
+    shard.lag_us = std::max<TimeUs>(0, reply.now_us() - reply.offset_time_us());
+  }
+}
+
+using Troubles = std::map<std::string, std::optional<Error>>;
+
+// At the first call for a stream the client learns where its shards are.
+std::optional<Error> trouble_of(AskingClient& client, const std::string& stream,
+                                Troubles& troubles) {
+  const auto [known, first] = troubles.try_emplace(stream);
+  if (!first) return known->second;
+  if (const auto found = client.resolve(stream); !found) known->second = found.error();
+  return known->second;
+}
+
+// Stops asking about a stream after its first failure, because each one takes a whole time limit.
+void add_lags(AskingClient& client, std::vector<ConsumerGroup>& groups) {
+  Troubles trouble;
+  std::vector<std::pair<ConsumerGroup::Shard*, std::future<CallResult>>> asked;
+  const auto collect = [&] {
+    for (auto& [shard, answer] : std::exchange(asked, {})) {
+      set_lag(answer.get(), *shard);
+      if (shard->unavailable) trouble[shard->stream] = shard->unavailable;
+    }
+  };
+  for (ConsumerGroup& group : groups) {
+    for (ConsumerGroup::Shard& shard : group.shards) {
+      shard.unavailable = trouble_of(client, shard.stream, trouble);
+      if (shard.unavailable) continue;
+      const ShardKey key{.stream = shard.stream_id, .shard = shard.number};
+      wire::Request request = offsets_request(key);
+      if (shard.committed) request.mutable_offsets()->set_from_offset(shard.committed->value());
+      asked.emplace_back(&shard,
+                         client.begin_to_ask(std::move(request), key, Retry::kIdempotent, {}));
+      if (asked.size() == kLagsAtOnce) collect();
+    }
+  }
+  collect();
+}
+
+Result<Offset> offset_for(AskingClient& client, ShardKey shard, const TailStart& to,
+                          const TailPositions& cursor) {
+  using Kind = TailStart::Kind;
+  wire::Request request = offsets_request(shard);
+  if (to.kind == Kind::kTime) request.mutable_offsets()->set_at_us(to.time);
+  TRY_ASSIGN(response, client.ask(std::move(request), shard, Retry::kIdempotent));
+  const wire::OffsetsReply& reply = response.offsets();
+  const Offset start(reply.start_offset());
+  const Offset next(reply.watermark());
+  if (to.kind == Kind::kEarliest) return start;
+  if (to.kind == Kind::kLatest) return next;
+  if (to.kind == Kind::kTime) return reply.has_offset() ? Offset(reply.offset()) : next;
+  if (to.kind == Kind::kLast) return Offset(next.value() - std::min(to.count, next - start));
+  const auto place = cursor.find(shard);
+  if (to.kind == Kind::kCursor && place == cursor.end()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the cursor has no position in shard {}", shard.shard.value()));
+  }
+  const Offset offset = to.kind == Kind::kCursor ? place->second.offset : to.offset;
+  if (offset >= start && offset <= next) return offset;
+  return fail(Errc::kOffsetOutOfRange,
+              fmt::format("offset {} is outside shard {}, which begins at {} and ends at {}",
+                          offset.value(), shard.shard.value(), start.value(), next.value()));
+}
+
+}  // namespace
+
+Result<ConsumerList> AskingClient::list_consumers(std::string_view name) {
+  TRY_ASSIGN(home, find_home(*this, name, {}));
+  std::vector<std::pair<ShardKey, std::future<CallResult>>> asked;
+  for (int number = 0; home && number < home->shards_size(); ++number) {
+    const ShardKey shard{.stream = StreamId(home->id()),
+                         .shard = ShardNumber(static_cast<std::uint32_t>(number))};
+    if (name.empty() || shard == shard_in(*home, name)) {
+      asked.emplace_back(shard, ask_for_page(*this, name, shard, {}));
+    }
+  }
+  ConsumerList list;
+  std::vector<std::uint32_t> silent;
+  for (auto& [shard, first] : asked) {
+    const auto added = add_pages(*this, shard, std::move(first), list.groups);
+    if (added) continue;
+    silent.push_back(shard.shard.value());
+    if (!list.missing) list.missing = added.error();
+  }
+  if (list.missing) {
+    if (silent.size() == asked.size()) return std::unexpected(*list.missing);
+    list.missing =
+        Error(list.missing->code(), fmt::format("the list is partial: the consumer groups in {} of "
+                                                "{} shards ({}) of their internal stream are "
+                                                "missing: {}",
+                                                silent.size(), asked.size(),
+                                                fmt::join(silent, ", "), list.missing->message()));
+  }
+  if (!name.empty() && list.groups.empty()) return std::unexpected(no_such_consumers(name));
+  std::ranges::sort(list.groups, {}, &ConsumerGroup::name);
+  add_lags(*this, list.groups);
+  return list;
+}
+
+Result<std::vector<ConsumerOffset>> AskingClient::seek_consumers(const ConsumerSeek& seek,
+                                                                 const TailStart& to) {
+  TRY_ASSIGN(stream, resolve(seek.stream));
+  const auto shards = static_cast<std::uint32_t>(stream.shards_size());
+  if (seek.shard && seek.shard->value() >= shards) {
+    return fail(Errc::kNotFound,
+                fmt::format("stream '{}' has no shard {}", seek.stream, seek.shard->value()));
+  }
+  TRY_ASSIGN(cursor,
+             to.kind == TailStart::Kind::kCursor ? parse_cursor(to.cursor) : TailPositions());
+  std::vector<ConsumerOffset> offsets;
+  wire::Request request = consumers_request(seek.name);
+  for (std::uint32_t number = 0; number < shards; ++number) {
+    const ShardKey shard{.stream = StreamId(stream.id()), .shard = ShardNumber(number)};
+    if (seek.shard && shard.shard != *seek.shard) continue;
+    TRY_ASSIGN(offset, offset_for(*this, shard, to, cursor));
+    offsets.push_back({.shard = shard.shard, .offset = offset});
+    wire::ConsumedShard& out = *request.mutable_consumers()->mutable_set_offsets()->add_offsets();
+    out.set_stream(stream.id());
+    out.set_shard(number);
+    out.set_committed(static_cast<std::int64_t>(offset.value()));
+  }
+  if (seek.dry_run) return offsets;
+  wire::FindConsumers create;
+  create.set_create(true);
+  TRY_ASSIGN(home, find_home(*this, seek.name, create));
+  if (!home) return std::unexpected(wrong_answer());
+  TRY(ask(std::move(request), shard_in(*home, seek.name), Retry::kIdempotent));
+  return offsets;
+}
+
+Result<void> AskingClient::forget_consumers(std::string_view name) {
+  TRY_ASSIGN(home, find_home(*this, name, {}));
+  if (!home) return std::unexpected(no_such_consumers(name));
+  wire::Request request = consumers_request(name);
+  request.mutable_consumers()->mutable_forget();
+  const auto forgotten = ask(std::move(request), shard_in(*home, name), Retry::kUnlessStarted);
+  if (forgotten) return {};
+  const bool missing = forgotten.error().code() == Errc::kNotFound;
+  return std::unexpected(missing ? no_such_consumers(name) : forgotten.error());
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,511 @@
+#include "net/client/admin/cluster_view.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <limits>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/text/units.h"
+
+namespace lignum {
+
+namespace {
+
+// By group: the report to believe.
+std::map<GroupId, const NodeGroupStat*> best_reports(const std::vector<NodeView>& nodes) {
+  std::map<GroupId, const NodeGroupStat*> best;
+  const auto better = [](const NodeGroupStat& a, const NodeGroupStat& b) {
+    const bool leads = a.role == "leader";
+    const bool led = b.role == "leader";
+    // Two may say that they lead while one of them has not heard of its successor yet.
+    if (leads != led) return leads;
+    return leads ? a.term > b.term : a.commit > b.commit;
+  };
+  for (const NodeView& node : nodes) {
+    if (!node.stat) continue;
+    for (const NodeGroupStat& group : node.stat->groups) {
+      const NodeGroupStat*& known = best[group.group];
+      if (known == nullptr || better(group, *known)) known = &group;
+    }
+  }
+  return best;
+}
+
+// Whether the node can vote in the group. A node that has lost its disk answers, and is still among
+// the voters until its new replica has the log.
+bool can_vote(const std::vector<NodeView>& nodes, NodeId id, GroupId group) {
+  const auto node = std::ranges::find_if(
+      nodes, [id](const NodeView& each) { return each.member.node == id && each.stat; });
+  if (node == nodes.end()) return false;
+  const auto& groups = node->stat->groups;
+  const auto own = std::ranges::find(groups, group, &NodeGroupStat::group);
+  return own != groups.end() && own->damage.empty() && std::ranges::count(own->voters, id) > 0 &&
+         std::ranges::count(own->learners, id) == 0;
+}
+
+// True if the node answers us, but campaigns in a group that has a leader: it does not hear that
+// leader, and would not take part in an election either.
+bool is_cut_off(const std::vector<NodeView>& nodes, NodeId id, const GroupView& group) {
+  if (!group.leader) return false;
+  return std::ranges::any_of(nodes, [&](const NodeView& node) {
+    if (node.member.node != id || !node.stat) return false;
+    const auto own = std::ranges::find(node.stat->groups, group.group, &NodeGroupStat::group);
+    return own != node.stat->groups.end() && own->role.ends_with("candidate");
+  });
+}
+
+}  // namespace
+
+std::vector<GroupView> groups_of(const std::vector<NodeView>& nodes) {
+  std::vector<GroupView> groups;
+  for (const auto& [id, report] : best_reports(nodes)) {
+    GroupView group{.group = id,
+                    .starting = report->commit == Index(0),
+                    .voter_nodes = report->voters,
+                    .learner_nodes = report->learners};
+    for (const NodeView& node : nodes) {
+      if (!node.stat || report->role != "leader") continue;
+      const auto same = std::ranges::find(node.stat->groups, id, &NodeGroupStat::group);
+      if (same != node.stat->groups.end() && &*same == report) group.leader = node.member.node;
+    }
+    for (const NodeId voter : report->voters) {
+      ++group.voters;
+      if (can_vote(nodes, voter, id) && !is_cut_off(nodes, voter, group)) ++group.answering;
+    }
+    groups.push_back(group);
+  }
+  return groups;
+}
+
+int spare_nodes(const std::vector<GroupView>& groups) {
+  int spare = std::numeric_limits<int>::max();
+  for (const GroupView& group : groups) {
+    if (group.starting) continue;
+    const std::uint32_t majority = group.voters / 2 + 1;
+    spare = std::min(spare, static_cast<int>(group.answering) - static_cast<int>(majority));
+  }
+  return spare == std::numeric_limits<int>::max() ? -1 : spare;
+}
+
+namespace {
+
+const NodeView* find_node(const std::vector<NodeView>& nodes, NodeId id) {
+  const auto found =
+      std::ranges::find_if(nodes, [id](const NodeView& node) { return node.member.node == id; });
+  return found == nodes.end() ? nullptr : &*found;
+}
+
+std::string quorum_reason(const std::vector<NodeView>& nodes, const GroupView& group) {
+  std::vector<std::string> missing;
+  for (const NodeId voter : group.voter_nodes) {
+    if (is_cut_off(nodes, voter, group)) {
+      missing.push_back(fmt::format("node {} does not hear the leader", voter.value()));
+    }
+    if (can_vote(nodes, voter, group.group)) continue;
+    const NodeView* const node = find_node(nodes, voter);
+    const char* why = "was removed";
+    if (node != nullptr) why = node->stat ? "has no usable replica" : "does not answer";
+    missing.push_back(fmt::format("node {} {}", voter.value(), why));
+  }
+  return fmt::format(
+      "no quorum, because {}; if these replicas are gone for good, see "
+      "docs/operating/lost-quorum.md",
+      fmt::join(missing, " and "));
+}
+
+// Empty if the learner has caught up.
+std::string learner_reason(const NodeView& node, const NodeGroupStat& leader) {
+  // The nodes are asked one after the other, so a learner may always seem to lag a little.
+  constexpr std::uint64_t kLagMax = 1000;
+  const std::uint32_t id = node.member.node.value();
+  if (!node.stat) return fmt::format("waiting for node {}, which does not answer", id);
+  const auto own = std::ranges::find(node.stat->groups, leader.group, &NodeGroupStat::group);
+  if (own == node.stat->groups.end())
+    return fmt::format("waiting for node {} to create its replica", id);
+  if (!own->trouble.empty() || !own->damage.empty())
+    return fmt::format("waiting for node {}, which cannot store the log", id);
+  if (own->applied == Index(0) && own->received == Index(0))
+    return fmt::format("waiting for node {}, which has received nothing from the leader yet", id);
+  return own->applied + kLagMax < leader.commit ? fmt::format("copying the log to node {}", id)
+                                                : "";
+}
+
+std::vector<std::string> group_reasons(const std::vector<NodeView>& nodes, const GroupView& group,
+                                       const NodeGroupStat& report) {
+  if (group.starting) return {};
+  if (!group.has_quorum()) return {quorum_reason(nodes, group)};
+  if (!group.leader)
+    return {
+        "no leader yet, although a majority answers; if this lasts, check the network between the "
+        "nodes"};
+  std::vector<std::string> reasons;
+  for (const NodeId voter : group.voter_nodes) {
+    if (!is_cut_off(nodes, voter, group)) continue;
+    reasons.push_back(fmt::format(
+        "node {} does not hear the leader; check its network and its token", voter.value()));
+  }
+  // Every node without a vote is a learner of group 0.
+  const bool copies = group.group != kMetaGroup && !group.learner_nodes.empty();
+  for (const NodeId learner : copies ? group.learner_nodes : std::vector<NodeId>()) {
+    if (const NodeView* const node = find_node(nodes, learner))
+      reasons.push_back(learner_reason(*node, report));
+  }
+  for (const NodeId voter : copies ? std::vector<NodeId>() : group.voter_nodes) {
+    const NodeView* const node = find_node(nodes, voter);
+    if (node != nullptr && !node->member.draining) continue;
+    reasons.push_back(
+        fmt::format("node {} {}, but keeps its vote until a node that answers can take over",
+                    voter.value(), node == nullptr ? "was removed" : "is draining"));
+  }
+  std::erase(reasons, "");
+  return reasons;
+}
+
+// Empty if the node has no problem.
+std::string node_reason(const NodeView& node) {
+  const std::uint32_t id = node.member.node.value();
+  if (!node.stat)
+    return fmt::format("node {} does not answer: {}", id, node.stat.error().message());
+  if (node.stat->disk_full) {
+    return fmt::format(
+        "node {}: the disk is full, and the groups that it leads refuse appends; trim or delete "
+        "streams, or make room",
+        id);
+  }
+  for (const NodeGroupStat& group : node.stat->groups) {
+    const std::string& why = group.damage.empty() ? group.trouble : group.damage;
+    if (!why.empty()) return fmt::format("node {}, group {}: {}", id, group.group.value(), why);
+  }
+  return {};
+}
+
+}  // namespace
+
+std::vector<std::string> wait_reasons(const std::vector<NodeView>& nodes,
+                                      const std::vector<GroupView>& groups) {
+  std::vector<std::string> lines;
+  for (const NodeView& node : nodes) {
+    if (std::string line = node_reason(node); !line.empty()) lines.push_back(std::move(line));
+  }
+  const auto reports = best_reports(nodes);
+  std::map<std::string, std::vector<std::uint32_t>> by_reason;
+  for (const GroupView& group : groups) {
+    for (const std::string& reason : group_reasons(nodes, group, *reports.at(group.group))) {
+      by_reason[reason].push_back(group.group.value());
+    }
+  }
+  for (const auto& [reason, ids] : by_reason) {
+    lines.push_back(
+        fmt::format("group{} {}: {}", ids.size() == 1 ? "" : "s", fmt::join(ids, ", "), reason));
+  }
+  return lines;
+}
+
+std::vector<std::string> wrong_clocks(const std::vector<NodeView>& nodes) {
+  constexpr std::chrono::seconds kWrong{1};
+  std::vector<std::string> lines;
+  for (const NodeView& node : nodes) {
+    if (!node.stat) continue;
+    const auto ahead = node.stat->clock_ahead.value_or(std::chrono::microseconds(0));
+    if (std::chrono::abs(ahead) < kWrong) continue;
+    if (nodes.size() == 2) {
+      return {fmt::format("the clocks of nodes {} and {} are {} apart",
+                          nodes[0].member.node.value(), nodes[1].member.node.value(),
+                          clock_difference(ahead))};
+    }
+    lines.push_back(fmt::format("the clock of node {} is {} those of the other nodes",
+                                node.member.node.value(), clock_distance(ahead)));
+  }
+  return lines;
+}
+
+std::string open_nodes(const std::vector<NodeView>& nodes) {
+  std::vector<std::uint32_t> open;
+  std::uint32_t connections = 0;
+  for (const NodeView& node : nodes) {
+    if (!node.stat || !node.stat->insecure) continue;
+    open.push_back(node.member.node.value());
+    connections += node.stat->connections_without_login;
+  }
+  if (open.empty()) return {};
+  const bool one = open.size() == 1;
+  return fmt::format("node{} {} serve{} everybody (--insecure); {} connection{} without a login",
+                     one ? "" : "s", fmt::join(open, ", "), one ? "s" : "", connections,
+                     connections == 1 ? "" : "s");
+}
+
+std::size_t groups_held(const NodeView& node) {
+  if (!node.stat) return 0;
+  return static_cast<std::size_t>(
+      std::ranges::count_if(node.stat->groups, [&](const NodeGroupStat& group) {
+        return group.group != kMetaGroup || std::ranges::count(group.voters, node.member.node) > 0;
+      }));
+}
+
+std::size_t groups_left(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups,
+                        NodeId node) {
+  std::set<GroupId> left;
+  // Without a leader of group 0, the answers may be out of date.
+  if (groups.empty() || !groups.front().leader) left.insert(kMetaGroup);
+  for (const GroupView& group : groups) {
+    if (std::ranges::count(group.voter_nodes, node) > 0) left.insert(group.group);
+  }
+  for (const NodeView& view : nodes) {
+    if (!view.stat || view.member.node != node) continue;
+    // Its own replicas have to be deleted, too. It keeps that of group 0 as long as it is a member.
+    for (const NodeGroupStat& group : view.stat->groups) {
+      if (group.group != kMetaGroup) left.insert(group.group);
+    }
+  }
+  return left.size();
+}
+
+const NodeCertificateStat* certificate_of(const NodeView& node) {
+  if (!node.stat) return nullptr;
+  const std::optional<NodeCertificateStat>& certificate = node.stat->certificate;
+  return certificate ? &*certificate : nullptr;
+}
+
+const NodeBackupStat* backup_of(const NodeView& node) {
+  if (!node.stat) return nullptr;
+  const std::optional<NodeBackupStat>& backup = node.stat->backup;
+  return backup ? &*backup : nullptr;
+}
+
+const NodeBackupStat* newest_backup(const std::vector<NodeView>& nodes) {
+  const NodeBackupStat* newest = nullptr;
+  for (const NodeView& node : nodes) {
+    const NodeBackupStat* const backup = backup_of(node);
+    if (backup == nullptr) continue;
+    // Without any backup, the node that has waited longest knows most.
+    const auto rank = [](const NodeBackupStat& it) {
+      return std::pair(!it.exists, it.exists ? it.age : -it.age);
+    };
+    if (newest == nullptr || rank(*backup) < rank(*newest)) newest = backup;
+  }
+  return newest;
+}
+
+std::vector<std::string> backup_lines(const std::vector<NodeView>& nodes) {
+  const NodeBackupStat* const newest = newest_backup(nodes);
+  if (newest == nullptr) return {};
+  const auto is_overdue = [](const NodeBackupStat& it) { return it.age > 2 * it.every; };
+  const std::string age = human_duration(std::chrono::floor<std::chrono::seconds>(newest->age));
+  std::vector<std::string> lines = {fmt::format(
+      "backup: {}{}", is_overdue(*newest) ? "OVERDUE: " : "",
+      newest->exists ? fmt::format("the newest complete one is {} old, in {}", age, newest->to)
+                     : fmt::format("no complete one yet in {}", newest->to))};
+  std::vector<std::string> missing;
+  for (const NodeView& node : nodes) {
+    if (!node.stat) continue;
+    const auto add = [&](const std::string& text) {
+      lines.push_back(fmt::format("backup: node {}{}", node.member.node.value(), text));
+    };
+    const std::optional<NodeBackupStat>& backup = node.stat->backup;
+    if (!backup) {
+      add(" has no setting backup.to, so none is made while it leads group 0");
+      continue;
+    }
+    if (!backup->missing.empty()) missing = {"backup: INCOMPLETE: " + backup->missing};
+    if (!backup->progress.empty()) add(" is making one: " + backup->progress);
+    if (!backup->trouble.empty()) {
+      add(": " + backup->trouble);
+    } else if (is_overdue(*backup) && !is_overdue(*newest) && newest->exists) {
+      add(fmt::format(" does not see it in {}; all nodes need the same place", backup->to));
+    }
+  }
+  lines.insert(lines.begin(), missing.begin(), missing.end());
+  return lines;
+}
+
+std::uint64_t entries_behind(const NodeView& node, const std::vector<NodeView>& all) {
+  if (!node.stat) return 0;
+  const auto best = best_reports(all);
+  std::uint64_t behind = 0;
+  for (const NodeGroupStat& group : node.stat->groups) {
+    const Index committed = best.at(group.group)->commit;
+    const Index here = std::max(group.applied, group.received);
+    if (committed > here) behind += committed - here;
+  }
+  return behind;
+}
+
+std::optional<int> percent_rebuilt(const NodeView& node, const std::vector<NodeView>& all) {
+  if (!node.stat) return std::nullopt;
+  const auto& groups = node.stat->groups;
+  const bool copies = std::ranges::any_of(
+      groups, [](const NodeGroupStat& group) { return group.received > group.applied; });
+  if (!copies) return std::nullopt;
+  const auto best = best_reports(all);
+  std::uint64_t entries = 0;
+  for (const NodeGroupStat& group : groups) {
+    const NodeGroupStat& whole = *best.at(group.group);
+    if (whole.commit > whole.first) entries += whole.commit - whole.first;
+  }
+  const std::uint64_t behind = std::min(entries_behind(node, all), entries);
+  return entries == 0 ? 0 : static_cast<int>((entries - behind) * 100 / entries);
+}
+
+std::size_t groups_led(const NodeView& node, const std::vector<GroupView>& groups) {
+  return static_cast<std::size_t>(std::ranges::count_if(
+      groups, [&](const GroupView& group) { return group.leader == node.member.node; }));
+}
+
+namespace {
+
+// A node that answers at all does so at once.
+constexpr std::chrono::milliseconds kAnswerWithin{2'000};
+
+ClientOptions options_for(std::vector<std::string> endpoints, const ClientOptions& access) {
+  return {.endpoints = std::move(endpoints),
+          .login = access.login,
+          .token = access.token,
+          .insecure = access.insecure,
+          .name = access.name,
+          .connect_timeout = kAnswerWithin,
+          .request_timeout = kAnswerWithin};
+}
+
+Result<MemberClient> ask_member(const ClusterMember& member, ClientOptions options) {
+  options.only_endpoints = true;
+  TRY_ASSIGN(client, Client::connect(std::move(options)));
+  TRY_ASSIGN(stat, client->stat());
+  if (stat.node != member.node) {
+    return fail(Errc::kNotFound, fmt::format("node {} answers there", stat.node.value()));
+  }
+  return MemberClient{.client = std::move(client), .stat = std::move(stat)};
+}
+
+}  // namespace
+
+Result<MemberClient> connect_to(const ClusterMember& member, const ClientOptions& access) {
+  if (member.address.empty()) return fail(Errc::kUnavailable, "it has not been heard of yet");
+  auto direct = ask_member(member, options_for({member.address}, access));
+  if (direct) return direct;
+  ClientOptions relayed = options_for(access.endpoints, access);
+  relayed.forward_to = member.address;
+  // Where another node has answered, the address may be that of a tunnel to it.
+  if (direct.error().code() != Errc::kNotFound) std::erase(relayed.endpoints, member.address);
+  if (relayed.endpoints.empty()) return direct;
+  auto forwarded = ask_member(member, std::move(relayed));
+  return forwarded ? std::move(forwarded) : std::move(direct);
+}
+
+Result<std::unique_ptr<Client>> connect_to_any(const std::vector<ClusterMember>& members,
+                                               const ClientOptions& access,
+                                               std::chrono::milliseconds request_timeout) {
+  std::vector<std::string> endpoints;
+  for (const ClusterMember& member : members) {
+    if (!member.address.empty()) endpoints.push_back(member.address);
+  }
+  // Through a tunnel, only these can be reached.
+  endpoints.insert(endpoints.end(), access.endpoints.begin(), access.endpoints.end());
+  ClientOptions options = options_for(std::move(endpoints), access);
+  options.request_timeout = request_timeout;
+  return Client::connect(std::move(options));
+}
+
+std::vector<NodeView> ask_all(const std::vector<ClusterMember>& members,
+                              const ClientOptions& access) {
+  std::vector<NodeView> nodes;
+  for (const ClusterMember& member : members) {
+    auto node = connect_to(member, access);
+    nodes.push_back(
+        {.member = member,
+         .stat = node ? Result<NodeStat>(std::move(node->stat)) : std::unexpected(node.error())});
+  }
+  return nodes;
+}
+
+namespace json = boost::json;
+
+namespace {
+
+json::object json_certificate(const NodeCertificateStat& certificate) {
+  return {{"remaining_ms", certificate.remaining.count()},
+          {"valid", certificate.valid},
+          {"trouble", certificate.trouble}};
+}
+
+json::object json_backup(const NodeBackupStat& backup) {
+  return {{"to", backup.to},
+          {"every_ms", backup.every.count()},
+          {"exists", backup.exists},
+          {"age_ms", backup.age.count()},
+          {"missing", backup.missing},
+          {"trouble", backup.trouble},
+          {"progress", backup.progress}};
+}
+
+}  // namespace
+
+json::object json_cluster(const std::vector<NodeView>& nodes,
+                          const std::vector<GroupView>& groups) {
+  json::array rows;
+  for (const NodeView& node : nodes) {
+    json::object row;
+    row["node"] = node.member.node.value();
+    row["address"] = node.member.address;
+    row["zone"] = node.member.zone;
+    row["draining"] = node.member.draining;
+    row["answers"] = node.stat.has_value();
+    if (node.stat) {
+      row["groups"] = groups_held(node);
+      row["leads"] = groups_led(node, groups);
+      row["behind"] = entries_behind(node, nodes);
+      if (const auto percent = percent_rebuilt(node, nodes)) row["percent_rebuilt"] = *percent;
+      row["disk_free_bytes"] = node.stat->disk_free_bytes;
+      row["disk_full"] = node.stat->disk_full;
+      if (const auto ahead = node.stat->clock_ahead) row["clock_ahead_ms"] = ahead->count() / 1000;
+      row["insecure"] = node.stat->insecure;
+      row["connections_without_login"] = node.stat->connections_without_login;
+      row["uptime_ms"] = node.stat->uptime.count();
+      row["version"] = node.stat->version;
+      if (const NodeBackupStat* const backup = backup_of(node))
+        row["backup"] = json_backup(*backup);
+      if (const NodeCertificateStat* const certificate = certificate_of(node))
+        row["certificate"] = json_certificate(*certificate);
+    } else {
+      row["error"] = node.stat.error().message();
+    }
+    rows.push_back(std::move(row));
+  }
+  json::array group_rows;
+  for (const GroupView& group : groups) {
+    json::object row;
+    row["group"] = group.group.value();
+    if (group.leader) row["leader"] = group.leader->value();
+    if (group.starting) row["starting"] = true;
+    row["voters"] = group.voters;
+    row["answering"] = group.answering;
+    group_rows.push_back(std::move(row));
+  }
+  json::object out;
+  out["can_lose"] = spare_nodes(groups);
+  if (const NodeBackupStat* const backup = newest_backup(nodes))
+    out["backup"] = json_backup(*backup);
+  json::array& waits = out["waits"].emplace_array();
+  for (const std::string& line : wait_reasons(nodes, groups)) waits.emplace_back(line);
+  out["nodes"] = std::move(rows);
+  out["groups"] = std::move(group_rows);
+  return out;
+}
+
+}  // namespace lignum

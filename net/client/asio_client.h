@@ -1,0 +1,165 @@
+#pragma once
+
+#include <atomic>
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <future>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+#include "net/client/admin/admin_client.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/client_core.h"
+#include "net/client/client_socket.h"
+#include "net/client/connection_string.h"
+#include "net/client/producer/producer.h"
+#include "net/client/tail/client_tail.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+// The Client over real sockets: one thread, one io_context, and the cores that contain the logic
+// (ClientCore, Producer, TailReader).
+//
+// Owned by the user. There are two kinds of lock: producer_mutex_ guards the producer core, which
+// is used by appending threads and by the client's thread, and each tail has its own mutex. Neither
+// is held while callbacks run or while the other is taken. Everything else is used only by the
+// client's thread.
+class ClientShell final : public AskingClient, private ClientSocket::Events {
+ public:
+  // start() reports options that are wrong. With `own_name` the client acts for others: each
+  // request must say for whom (Request.acts_for), and what the client asks on its own account, such
+  // as appends, is in this name.
+  explicit ClientShell(ClientOptions options, std::string own_name = {});
+  ~ClientShell() override;
+  ClientShell(const ClientShell&) = delete;
+  ClientShell& operator=(const ClientShell&) = delete;
+
+  // Starts the thread and connects.
+  [[nodiscard]] Result<void> start();
+
+  Result<void> append(std::string_view stream, Record record, AppendCallback done) override;
+  Result<void> append_view(std::string_view stream, const BorrowedRecord& record,
+                           AppendListener& listener, std::uint64_t tag) override;
+  Result<AppendAck> append_wait(std::string_view stream, Record record) override;
+  Result<AppendAck> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
+                                     std::vector<Record> records) override;
+  void flush() override;
+  bool flush_for(std::chrono::milliseconds patience) override;
+  std::optional<Error> append_trouble() override;
+  void close() override;
+  Result<std::unique_ptr<Tail>> tail(TailOptions options) override;
+  // Ends all calls, appends and tails with an error, and all later ones at once. Threads that use
+  // the client may go on until close() is called. May be called from any thread.
+  void cancel();
+
+  [[nodiscard]] std::future<CallResult> begin_to_ask(wire::Request request,
+                                                     std::optional<ShardKey> shard, Retry retry,
+                                                     Payload payload) override;
+  // Sends a request and returns at once. `call.done` runs on the client's thread, at the latest
+  // after `time_limit`. It is dropped if the client is closed before the request has begun.
+  void start_call(Call call, std::chrono::microseconds time_limit);
+  // tail(), whose requests are for `user`, and whose searches are charged to `account`
+  // (Request.account). An error of `check` ends the wait for the start position.
+  [[nodiscard]] Result<std::unique_ptr<Tail>> tail_for(
+      const std::string& user, TailOptions options, const std::string& account = {},
+      const std::function<Result<void>()>& check = {});
+
+  // The time that the client passes to its cores.
+  [[nodiscard]] static Moment moment_now();
+
+ private:
+  // A tail, and the next time at which its core must run. Used by the client's thread.
+  struct OpenTail {
+    std::shared_ptr<TailState> state;
+    // As Request.acts_for.
+    std::string user;
+    Moment wakeup = kMomentMax;
+    // As Request.account.
+    std::string account{};
+    // As Call::cancelled, for all its searches. Set when the user has destroyed the tail.
+    std::shared_ptr<std::atomic<bool>> cancelled = std::make_shared<std::atomic<bool>>(false);
+  };
+
+  // ---- Called by the user's threads.
+  [[nodiscard]] Result<void> add(std::string_view stream, const BorrowedRecord& record,
+                                 AppendWaiter waiter);
+  void wake_if_wanted() REQUIRES(producer_mutex_);
+  [[nodiscard]] Producer::Now now_for_append() REQUIRES(producer_mutex_);
+  void post_turn();
+
+  [[nodiscard]] bool reaches_other_nodes() const override { return !options_.only_endpoints; }
+
+  // ---- Called by the client's thread.
+  // A deleted stream may have had the name of a new one: new records go to the new one.
+  void learn_streams(const wire::Response& response);
+  void turn();
+  [[nodiscard]] bool turn_core(Moment now);
+  [[nodiscard]] bool turn_producer(Moment now);
+  // Reports outcomes to the waiting callers. If no other batch is in flight, a large outcome is
+  // reported in two halves, and appends made by the first half are sent before the second half is
+  // reported. Otherwise a caller that appends after each acknowledgement and the node would wait
+  // for each other in turn.
+  [[nodiscard]] bool deliver_outcomes();
+  void send_batches(std::vector<SendBatch> sends, Moment now);
+  void resolve_for_producer(const std::string& name, Moment now);
+  void init_producer(Moment now);
+  void on_tail_asks(const std::shared_ptr<TailState>& state);
+  void turn_tail(OpenTail& tail, Moment now);
+  void carry_out(ClientCore::Effect effect);
+  void arm_timer();
+  void end_everything();
+  void shut_down();
+
+  void on_connected(SocketName name) override;
+  void on_lost(SocketName name, Error error) override;
+  void on_bytes(SocketName name) override;
+  void on_messages(SocketName name, std::vector<ClientSocket::Message> messages) override;
+
+  const ClientOptions options_;
+  const std::string own_name_;
+  const Result<ClientAccess> access_;
+  // Shared with every tail, so that a tail may outlive the client.
+  const std::shared_ptr<boost::asio::io_context> io_;
+  boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
+  boost::asio::steady_timer timer_;
+  std::thread thread_;
+  ClientCore core_;
+  std::map<ClientCore::ConnectionId, std::shared_ptr<ClientSocket>> sockets_;
+  std::vector<OpenTail> tails_;
+  std::optional<Moment> timer_at_;
+  std::uint64_t next_tail_seed_ = 0;
+  // Appends without a reply.
+  std::size_t batches_out_ = 0;
+  // Outcomes that must still be reported. `delivered_` records of the first one have been reported.
+  std::vector<AppendOutcome> deliveries_;
+  std::size_t delivered_ = 0;
+
+  Mutex producer_mutex_;
+  Producer producer_ GUARDED_BY(producer_mutex_);
+  bool wake_posted_ GUARDED_BY(producer_mutex_) = false;
+  // Outcomes have been taken, and not all of their callbacks have returned.
+  bool delivering_ GUARDED_BY(producer_mutex_) = false;
+  // When the wall clock was last read, and its value.
+  Moment wall_read_at_ GUARDED_BY(producer_mutex_) = 0;
+  TimeMs wall_read_ GUARDED_BY(producer_mutex_) = 0;
+  ConditionVariable progress_;
+};
+
+}  // namespace lignum::net

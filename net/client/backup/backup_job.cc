@@ -1,0 +1,574 @@
+#include "net/client/backup/backup_job.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <iterator>
+#include <limits>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/client/backup/cluster_reader.h"
+#include "net/client/backup/group_copy.h"
+#include "net/client/backup/repository.h"
+#include "net/proto/backup.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+namespace {
+
+using Part = BackupFolder::Part;
+
+// How often it begins again because groups were added, streams deleted, or objects disappeared.
+// Each attempt continues the one before, so they get shorter.
+constexpr int kAttempts = 8;
+
+TimeUs end_of(const schema::BundleList& list) {
+  return list.bundles().empty() ? 0 : list.bundles().rbegin()->until_us();
+}
+
+class BackupRun {
+ public:
+  BackupRun(ClusterReader& cluster, storage::BackupStore& store, const BackupOptions& options,
+            ClusterReader::Cluster facts)
+      : cluster_(cluster),
+        store_(store),
+        options_(options),
+        facts_(std::move(facts)),
+        folder_(store, cluster_name(facts_.id),
+                {.clusters = {facts_.key}, .encryption = options.keys}) {}
+
+  // kNotFound if something that it needs has disappeared meanwhile. In the last attempt a stream
+  // that was deleted makes the backup incomplete instead.
+  Result<BackupOutcome> run(int attempt);
+
+ private:
+  // What is known of a group before it is copied.
+  struct Source {
+    // Of the last backup. Its list is read when the group is copied: the lists of all groups are
+    // large.
+    std::optional<schema::GroupBackup> last;
+    schema::GroupState last_state;
+    // Files of unfinished backups with a list of this group.
+    std::vector<std::string> open;
+    // Or why the group cannot be read.
+    Result<schema::GroupState> now = schema::GroupState();
+  };
+
+  [[nodiscard]] Result<void> find_last();
+  // Makes `last` the backup whose objects are reused.
+  void adopt(const std::string& name, const schema::BackupRecord& last);
+  [[nodiscard]] Result<void> put_open(const std::string& name, schema::OpenBackup open);
+  [[nodiscard]] Result<void> find_unfinished();
+  void read_states();
+  // Fails only if no group can be read.
+  [[nodiscard]] Result<void> read_moment();
+  // Reads the states, and then the moment up to which records are copied.
+  [[nodiscard]] Result<void> choose_moment();
+  // Keeps others from deleting the bundles that this backup takes over.
+  [[nodiscard]] Result<void> hold_last();
+  void count_records();
+  void copy_whole(GroupId group, const Error& why);
+  // What the last backup has of a group, and unfinished ones since.
+  [[nodiscard]] GroupCopy::Last known_of(GroupId group, const Source& source);
+  // Returns the date of an object. kNotFound if the store has lost it or has other bytes.
+  [[nodiscard]] Result<TimeUs> confirm(const schema::ObjectName& object);
+  // Renews the dates of the bundles that the store has, and notes the others in lost_.
+  void confirm(schema::BundleList& list);
+  [[nodiscard]] Result<schema::GroupBackup> copy(GroupId group, Source& source);
+  [[nodiscard]] Result<GroupCopy::Copied> copy_records(GroupId group, const Source& source,
+                                                       const GroupCopy::Last& known);
+  // The group cannot be read: what the last backup has of it.
+  [[nodiscard]] schema::GroupBackup last_of(GroupId group, const Source& source, const Error& why);
+  void add_totals(const schema::BundleList& list, const schema::GroupState& state);
+  // Compares the objects that the backup needs with what the store has.
+  [[nodiscard]] Result<void> check_objects();
+  // Locks the objects that the backup needs for at least as long as its own file will be locked.
+  [[nodiscard]] Result<void> lock_objects(TimeUs period);
+  // Closes the time of all groups up to the moment, and then copies the catalogue.
+  [[nodiscard]] Result<void> copy_catalogue();
+  // Writes the backup's own file.
+  [[nodiscard]] Result<void> finish();
+
+  ClusterReader& cluster_;
+  storage::BackupStore& store_;
+  const BackupOptions& options_;
+  ClusterReader::Cluster facts_;
+  BackupFolder folder_;
+  const BackupSigner sign_ = [this](const std::string& digest) { return cluster_.sign(digest); };
+  std::map<GroupId, Source> sources_;
+  std::string last_name_;
+  TimeUs last_order_ = 0;
+  // The bundles of the last backup, and until when they are locked.
+  std::set<std::string> last_bundles_;
+  TimeUs last_locked_until_ = 0;
+  // Names of bundles of earlier backups that the store no longer has.
+  std::set<std::string> lost_;
+  bool is_last_attempt_ = false;
+  storage::StoredObjects data_;
+  // The files in open/ that nobody needs after this backup.
+  std::set<std::string> superseded_;
+  // The objects that this backup needs, by name.
+  std::map<std::string, schema::ObjectName> needed_;
+  TimeUs moment_ = 0;
+  BackupOutcome outcome_;
+  // An error that ends the run: the store failed, or somebody interrupted it.
+  std::optional<Error> ended_;
+};
+
+Result<void> BackupRun::find_last() {
+  TRY_ASSIGN(names, folder_.backups());
+  std::size_t foreign = 0;
+  for (const std::string& name : names) {
+    const auto backup = folder_.backup(name);
+    if (!backup) {
+      if (!is_damage(backup.error())) return std::unexpected(backup.error());
+      outcome_.remarks.push_back(backup.error().message());
+      continue;
+    }
+    // A forgotten setting must not publish all records.
+    if (!backup->key_id().empty() && options_.keys.empty()) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("the last backup is encrypted with backup key {}: give the key file "
+                              "(backup.key_file, or --key-file), or choose another location for "
+                              "unencrypted backups",
+                              backup->key_id()));
+    }
+    // Reusing the objects of a forged backup would put a genuine signature on them.
+    if (!folder_.keys().accepts_signer(*backup)) {
+      ++foreign;
+      continue;
+    }
+    last_order_ = order_of(*backup);
+    // After a rotation everything is copied again, so that the old key can be retired.
+    if (backup->key_id() == folder_.keys().writing_id()) adopt(name, *backup);
+    break;
+  }
+  if (foreign > 0) {
+    outcome_.remarks.push_back(
+        fmt::format("ignored {} of the newest backups, which the cluster's current key did not "
+                    "sign; unless the "
+                    "token was rotated, they are forged",
+                    foreign));
+  }
+  if (ended_) return std::unexpected(*ended_);
+  return {};
+}
+
+void BackupRun::adopt(const std::string& name, const schema::BackupRecord& last) {
+  last_name_ = name;
+  last_locked_until_ = last.locked_until_us();
+  for (const schema::GroupBackup& group : last.groups()) {
+    if (!group.has_list()) continue;
+    auto state = folder_.state(group);
+    if (state) {
+      Source& source = sources_[GroupId(group.group())];
+      source.last = group;
+      source.last_state = *std::move(state);
+    } else {
+      copy_whole(GroupId(group.group()), state.error());
+    }
+  }
+}
+
+Result<void> BackupRun::put_open(const std::string& name, schema::OpenBackup open) {
+  open.set_cluster_key(facts_.key);
+  open.set_key_id(folder_.keys().writing_id());
+  return folder_.put_open(name, open, sign_);
+}
+
+Result<void> BackupRun::find_unfinished() {
+  TRY_ASSIGN(open, folder_.objects(Part::kOpen));
+  for (const auto& [name, object] : open) {
+    if (object.written + storage::kUnfinishedForUs < outcome_.backup.begun_us())
+      superseded_.insert(name);
+  }
+  for (const GroupId group : facts_.groups) {
+    const std::string ending = fmt::format("-{}", group.value());
+    for (const auto& [name, object] : open) {
+      if (name.ends_with(ending)) sources_[group].open.push_back(name);
+    }
+  }
+  return {};
+}
+
+void BackupRun::copy_whole(GroupId group, const Error& why) {
+  if (!is_damage(why) && why.code() != Errc::kOtherHistory) ended_ = why;
+  outcome_.remarks.push_back(
+      fmt::format("group {} is copied as a whole: {}", group.value(), why.message()));
+}
+
+GroupCopy::Last BackupRun::known_of(GroupId group, const Source& source) {
+  GroupCopy::Last known;
+  if (source.last) {
+    if (auto list = folder_.list(*source.last)) {
+      known = {.list = *std::move(list), .state = source.last_state};
+      for (const schema::BundleRecord& bundle : known.list.bundles()) {
+        last_bundles_.insert(BackupFolder::name_of(bundle.object()));
+      }
+    } else {
+      copy_whole(group, list.error());
+    }
+  }
+  for (const std::string& name : source.open) {
+    const auto open = folder_.open_backup(name);
+    if (!open || open->lists_size() != 1) continue;
+    if (open->cluster_key() != facts_.key || open->key_id() != folder_.keys().writing_id())
+      continue;
+    // A backup that is still running may have got beyond this one's moment.
+    const TimeUs end = end_of(open->lists(0));
+    if (end <= end_of(known.list) || end > moment_) continue;
+    known.list = open->lists(0);
+  }
+  confirm(known.list);
+  return known;
+}
+
+Result<TimeUs> BackupRun::confirm(const schema::ObjectName& object) {
+  if (mutant(Mutant::kBackupTrustsTheStore)) return object.written_us();
+  const std::string name = BackupFolder::name_of(object);
+  const auto listed = data_.find(name);
+  // Some stores list new objects late.
+  TRY_ASSIGN(found, listed != data_.end() ? listed->second : folder_.find(Part::kData, name));
+  // A restore could not read it, so it is copied again.
+  if (found.archived) return fail(Errc::kNotFound, name + " is in an archive storage class");
+  if (found.bytes == object.bytes() && found.written == object.written_us()) return found.written;
+  // Something has written to it since: another backup, a copy of the files, or ransomware.
+  const auto read = folder_.get_data(object);
+  if (read) return found.written;
+  return fail(is_damage(read.error()) ? Errc::kNotFound : read.error().code(),
+              read.error().message());
+}
+
+void BackupRun::confirm(schema::BundleList& list) {
+  for (schema::BundleRecord& bundle : *list.mutable_bundles()) {
+    if (!bundle.has_object() || ended_) continue;
+    const auto written = confirm(bundle.object());
+    if (written) {
+      bundle.mutable_object()->set_written_us(*written);
+    } else if (written.error().code() == Errc::kNotFound) {
+      lost_.insert(BackupFolder::name_of(bundle.object()));
+    } else {
+      ended_ = written.error();
+    }
+  }
+}
+
+void BackupRun::read_states() {
+  for (const GroupId group : facts_.groups) {
+    auto state = cluster_.state(group);
+    if (state) {
+      sources_[group].now = std::move(state->state);
+    } else {
+      sources_[group].now = std::unexpected(state.error());
+    }
+  }
+}
+
+Result<void> BackupRun::read_moment() {
+  std::vector<TimeUs> closed;
+  TimeUs slowest_clock = std::numeric_limits<TimeUs>::max();
+  for (const GroupId group : facts_.groups) {
+    Source& source = sources_[group];
+    if (!source.now) continue;
+    const auto times = cluster_.times(group);
+    if (times) {
+      closed.push_back(times->closed);
+      slowest_clock = std::min(slowest_clock, times->now);
+    } else {
+      source.now = std::unexpected(times.error());
+    }
+  }
+  if (closed.empty()) return std::unexpected(sources_[facts_.groups.front()].now.error());
+  // The clock counts, too: otherwise all backups of an idle cluster would have the same moment.
+  moment_ = std::max(std::ranges::max(closed), slowest_clock);
+  if (mutant(Mutant::kBackupMomentTooEarly)) moment_ = std::ranges::min(closed);
+  return {};
+}
+
+Result<void> BackupRun::choose_moment() {
+  for (int i = 0; i < kAttempts; ++i) {
+    // Before the moment: what consumers have committed must not be newer than the records.
+    read_states();
+    TRY(read_moment());
+    if (mutant(Mutant::kBackupStateAfterMoment)) read_states();
+    TRY_ASSIGN(facts, cluster_.cluster());
+    if (facts.groups == facts_.groups) return {};
+    facts_.groups = std::move(facts.groups);
+  }
+  return fail(Errc::kUnavailable, "groups are being added to the cluster; try again");
+}
+
+Result<void> BackupRun::hold_last() {
+  schema::OpenBackup open;
+  for (const auto& [group, source] : sources_) {
+    if (source.last) *open.add_base() = *source.last;
+  }
+  TRY(put_open(backup_time(moment_), std::move(open)));
+  superseded_.insert(backup_time(moment_));
+  // expire_backups() deletes a backup before it reads open/. So if the last backup is still there,
+  // the file will be seen.
+  if (!last_name_.empty()) TRY(folder_.find(Part::kBackups, last_name_));
+  TRY_ASSIGN(data, folder_.objects(Part::kData));
+  data_ = std::move(data);
+  return {};
+}
+
+void BackupRun::count_records() {
+  for (const GroupId group : facts_.groups) {
+    const Source& source = sources_[group];
+    if (!source.now) continue;
+    std::map<ShardKey, std::uint64_t> known;
+    for (const schema::ShardEnd& shard : source.last_state.shards()) {
+      known[key_of(shard)] = shard.next();
+    }
+    for (const schema::ShardEnd& shard : source.now->shards()) {
+      const std::uint64_t from = std::max(shard.start(), known[key_of(shard)]);
+      if (from < shard.next()) outcome_.copied.records += shard.next() - from;
+    }
+  }
+}
+
+Result<GroupCopy::Copied> BackupRun::copy_records(GroupId group, const Source& source,
+                                                  const GroupCopy::Last& known) {
+  const auto progress = [this](std::uint64_t records, std::uint64_t bytes) -> Result<void> {
+    if (ended_) return std::unexpected(*ended_);
+    BackupProgress& copied = outcome_.copied;
+    copied.records_done += records;
+    copied.bytes_done += bytes;
+    copied.records = std::max(copied.records, copied.records_done);
+    auto wanted = options_.progress(copied);
+    if (!wanted) ended_ = wanted.error();
+    return wanted;
+  };
+  const auto keep = [this, group](const schema::BundleList& list) {
+    schema::OpenBackup open;
+    *open.add_lists() = list;
+    const std::string name = fmt::format("{}-{}", backup_time(moment_), group.value());
+    superseded_.insert(name);
+    auto kept = put_open(name, std::move(open));
+    if (!kept) ended_ = kept.error();
+    return kept;
+  };
+  GroupCopy copy({.cluster = cluster_,
+                  .folder = folder_,
+                  .group = group,
+                  .is_there =
+                      [this](const schema::ObjectName& object) {
+                        return !lost_.contains(BackupFolder::name_of(object));
+                      },
+                  .bundle_bytes = options_.bundle_bytes,
+                  .progress = progress,
+                  .keep = keep});
+  auto copied = copy.copy(known, *source.now, moment_);
+  if (!copied && (copy.store_failed() || copied.error().code() == Errc::kCancelled)) {
+    ended_ = copied.error();
+  }
+  return copied;
+}
+
+schema::GroupBackup BackupRun::last_of(GroupId group, const Source& source, const Error& why) {
+  schema::GroupBackup backup;
+  auto list = source.last ? folder_.list(*source.last) : schema::BundleList();
+  if (!list && !is_damage(list.error())) ended_ = list.error();
+  if (list) confirm(*list);
+  const auto is_usable = [this](const schema::BundleRecord& bundle) {
+    return !lost_.contains(BackupFolder::name_of(bundle.object()));
+  };
+  // A part that the store has lost would keep the other groups from being restored.
+  if (source.last && list && std::ranges::all_of(list->bundles(), is_usable)) {
+    backup = *source.last;
+    add_totals(*list, source.last_state);
+  }
+  backup.set_group(group.value());
+  backup.set_missing(fmt::format("group {} cannot be read: {}", group.value(), why.message()));
+  return backup;
+}
+
+void BackupRun::add_totals(const schema::BundleList& list, const schema::GroupState& state) {
+  schema::BackupRecord& backup = outcome_.backup;
+  for (const schema::BundleRecord& bundle : list.bundles()) {
+    if (!bundle.has_object()) continue;
+    needed_.emplace(BackupFolder::name_of(bundle.object()), bundle.object());
+    for (const schema::BundleShard& shard : bundle.shards()) {
+      backup.set_bytes(backup.bytes() + shard.bytes());
+    }
+  }
+  for (const schema::ShardEnd& shard : state.shards()) {
+    backup.set_records(backup.records() + shard.next() - shard.start());
+  }
+}
+
+Result<schema::GroupBackup> BackupRun::copy(GroupId group, Source& source) {
+  if (!source.now) return last_of(group, source, source.now.error());
+  auto copied = copy_records(group, source, known_of(group, source));
+  if (!copied && !ended_ && copied.error().code() == Errc::kOtherHistory) {
+    copy_whole(group, copied.error());
+    copied = copy_records(group, source, {});
+  }
+  if (copied && !copied->missing.empty() && !copied->overtaken && !ended_) {
+    // Records that were deleted are back if the log was put back to an earlier state.
+    auto whole = copy_records(group, source, {});
+    if (whole && whole->missing.empty()) {
+      copy_whole(group,
+                 Error(Errc::kOtherHistory, "it has old records that the last backup lacks"));
+      copied = std::move(whole);
+    }
+  }
+  if (ended_) return std::unexpected(*ended_);
+  if (!copied) return last_of(group, source, copied.error());
+  // A backup must not claim to be of a time at which the stream was still there.
+  if (copied->overtaken && !is_last_attempt_) return fail(Errc::kNotFound, copied->missing);
+  superseded_.insert(source.open.begin(), source.open.end());
+  std::ranges::move(copied->remarks, std::back_inserter(outcome_.remarks));
+  schema::GroupBackup backup;
+  backup.set_group(group.value());
+  backup.set_missing(copied->missing);
+  TRY_ASSIGN(list, folder_.put_list(copied->list));
+  TRY_ASSIGN(state, folder_.put_state(copied->state));
+  *backup.mutable_list() = list;
+  *backup.mutable_state() = state;
+  add_totals(copied->list, copied->state);
+  return backup;
+}
+
+Result<void> BackupRun::check_objects() {
+  TRY_ASSIGN(data, folder_.objects(Part::kData));
+  data_ = std::move(data);
+  for (auto& [name, object] : needed_) {
+    TRY_ASSIGN(written, confirm(object));
+    object.set_written_us(written);
+  }
+  return {};
+}
+
+Result<void> BackupRun::lock_objects(TimeUs period) {
+  // The store locks the backup's own file when it is written, after this function.
+  constexpr TimeUs kMarginUs = TimeUs{3600} * 1'000'000;
+  TRY_ASSIGN(now, store_.now());
+  const TimeUs needed = now + period + kMarginUs;
+  // The extra eighth spares the following backups two requests for each bundle.
+  TimeUs until = needed + period / 8;
+  const bool last_suffices = last_locked_until_ >= needed;
+  if (last_suffices) until = std::min(until, last_locked_until_);
+  for (const auto& [name, object] : needed_) {
+    if (last_suffices && last_bundles_.contains(name)) continue;
+    const auto locked = folder_.lock(object, until);
+    if (locked) continue;
+    const Errc code = locked.error().code();
+    if (code != Errc::kPermissionDenied && code != Errc::kIo) return locked;
+    outcome_.remarks.push_back(fmt::format(
+        "this backup is not protected by Object Lock, because the locks of its objects cannot be "
+        "extended: {}. The key needs s3:GetObjectRetention and s3:PutObjectRetention",
+        locked.error().message()));
+    return {};
+  }
+  outcome_.backup.set_locked_until_us(until);
+  return {};
+}
+
+Result<void> BackupRun::copy_catalogue() {
+  for (const GroupId group : facts_.groups) {
+    Source& source = sources_[group];
+    if (!source.now) continue;
+    const auto closed = cluster_.batches(group, moment_ - 1, moment_);
+    if (!closed) source.now = std::unexpected(closed.error());
+  }
+  // Now the catalogue knows the streams and producers of all records up to the moment. A later
+  // copy would have changes that a restore of this moment must not bring back.
+  TRY_ASSIGN(catalogue, cluster_.state(kMetaGroup));
+  TRY_ASSIGN(state, folder_.put_state(catalogue.state));
+  schema::BackupRecord& backup = outcome_.backup;
+  backup.set_format(kBackupFormat);
+  backup.set_command_version(catalogue.command_version);
+  backup.set_cluster_id(facts_.id);
+  backup.set_cluster_key(facts_.key);
+  backup.set_key_id(folder_.keys().writing_id());
+  backup.set_moment_us(moment_);
+  if (moment_ <= last_order_) backup.set_order_us(last_order_ + 1);
+  // Keys of streams begin with 't' (server/state/meta/meta_state.h).
+  backup.set_streams(static_cast<std::uint64_t>(std::ranges::count_if(
+      catalogue.state.pairs(),
+      [](const schema::StatePair& pair) { return pair.key().starts_with('t'); })));
+  backup.add_groups()->set_group(kMetaGroup.value());
+  *backup.mutable_groups(0)->mutable_state() = state;
+  return {};
+}
+
+Result<void> BackupRun::finish() {
+  TRY_ASSIGN(facts, cluster_.cluster());
+  if (facts.id != facts_.id)
+    return fail(Errc::kNotFound, "a restored cluster has replaced this one");
+  for (const schema::GroupBackup& group : outcome_.backup.groups()) {
+    for (const schema::ObjectName& object : {group.state(), group.list()}) {
+      if (object.bytes() > 0) needed_.emplace(BackupFolder::name_of(object), object);
+    }
+  }
+  TRY(check_objects());
+  TRY_ASSIGN(policy, store_.policy());
+  std::ranges::move(policy.warnings, std::back_inserter(outcome_.remarks));
+  if (policy.lock_us) TRY(lock_objects(*policy.lock_us));
+  TRY_ASSIGN(name, folder_.put_backup(outcome_.backup, sign_));
+  outcome_.name = std::move(name);
+  // From now on the backup itself protects its objects. One may have gone just before.
+  if (auto there = check_objects(); !there) {
+    if (there.error().code() == Errc::kNotFound) TRY(folder_.remove(Part::kBackups, outcome_.name));
+    return there;
+  }
+  for (const std::string& open : superseded_) {
+    // A store may forbid deletions. The next backup tries again.
+    if (!folder_.remove(Part::kOpen, open)) break;
+  }
+  return {};
+}
+
+Result<BackupOutcome> BackupRun::run(int attempt) {
+  is_last_attempt_ = attempt == kAttempts;
+  TRY_ASSIGN(now, store_.now());
+  outcome_.backup.set_begun_us(now);
+  TRY(find_last());
+  TRY(find_unfinished());
+  TRY(choose_moment());
+  TRY(copy_catalogue());
+  TRY(hold_last());
+  count_records();
+  for (const GroupId group : facts_.groups) {
+    TRY_ASSIGN(copied, copy(group, sources_[group]));
+    if (ended_) return std::unexpected(*ended_);
+    *outcome_.backup.add_groups() = std::move(copied);
+  }
+  TRY(finish());
+  return std::move(outcome_);
+}
+
+}  // namespace
+
+bool BackupOutcome::complete() const { return is_complete(backup); }
+
+Result<BackupOutcome> make_backup(ClusterReader& cluster, storage::BackupStore& store,
+                                  const BackupOptions& options) {
+  for (int attempt = 1;; ++attempt) {
+    TRY_ASSIGN(facts, cluster.cluster());
+    auto outcome = BackupRun(cluster, store, options, std::move(facts)).run(attempt);
+    if (outcome || outcome.error().code() != Errc::kNotFound) return outcome;
+    if (attempt == kAttempts) {
+      return fail(
+          Errc::kUnavailable,
+          fmt::format("objects disappear while the backup is made ({}); does something else "
+                      "delete files there?",
+                      outcome.error().message()));
+    }
+  }
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,167 @@
+#include "net/client/backup/cluster_reader.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include <fmt/format.h>
+#include "net/client/call.h"
+#include "net/proto/backup.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/checksums.h"
+
+namespace lignum::net {
+
+namespace {
+
+// How often the state of group 0 is read again because it changed meanwhile.
+constexpr int kStateAttempts = 20;
+// The first pair of group 0: a ClusterRecord (server/state/meta/meta_state.h).
+constexpr std::string_view kClusterKey = "c";
+
+std::unexpected<Error> wrong_reply() {
+  return fail(Errc::kProtocol, "a node sent an invalid reply to a backup");
+}
+
+Entry entry_of(const wire::GroupBatch& batch, Payload payload) {
+  Entry entry;
+  entry.header.kind = EntryKind::kBatch;
+  entry.header.shard = {.stream = StreamId(batch.stream()), .shard = ShardNumber(batch.shard())};
+  entry.header.base_offset = Offset(batch.base_offset());
+  entry.header.record_count = batch.record_count();
+  entry.header.append_time = batch.append_time_us();
+  entry.header.level_mask = batch.level_mask();
+  entry.header.event_time_min = batch.event_min_ms();
+  entry.header.event_time_max = batch.event_max_ms();
+  entry.header.payload_bytes = batch.bytes();
+  entry.header.payload_crc = batch.crc();
+  entry.payload = std::move(payload);
+  return entry;
+}
+
+}  // namespace
+
+Result<ClusterReader::Cluster> ClusterReader::cluster() {
+  // Not from the routing table: a node that has just started has an old one.
+  TRY_ASSIGN(page, read_state_page(kMetaGroup, {}));
+  for (const schema::StatePair& pair : page.part.pairs()) {
+    schema::ClusterRecord record;
+    if (pair.key() != kClusterKey || !record.ParseFromString(pair.value())) continue;
+    if (record.groups().empty()) break;
+    Cluster cluster{.id = record.cluster_id(), .groups = {}, .key = page.reply.cluster_key()};
+    for (const std::uint32_t group : record.groups()) cluster.groups.emplace_back(group);
+    return cluster;
+  }
+  return fail(Errc::kUnavailable, "the cluster has no catalogue yet; try again");
+}
+
+Result<ClusterReader::Page> ClusterReader::read_group(wire::Request request) {
+  CallResult result = ask_(std::move(request));
+  if (result.error && result.error->code() == Errc::kUnsupported) {
+    return fail(Errc::kUnsupported,
+                "a node is too old for backups: upgrade all nodes ('logctl cluster status')");
+  }
+  if (result.error) return std::unexpected(*std::move(result.error));
+  if (!result.response.has_read_group()) return wrong_reply();
+  return Page{.reply = std::move(*result.response.mutable_read_group()),
+              .payload = std::move(result.payload)};
+}
+
+Result<ClusterReader::Times> ClusterReader::times(GroupId group) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  return Times{.closed = page.reply.closed_time_us(), .now = page.reply.now_us()};
+}
+
+Result<std::string> ClusterReader::sign(const std::string& digest) {
+  wire::Request request;
+  request.mutable_read_group()->set_sign(digest);
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  return page.reply.signature();
+}
+
+Result<ClusterReader::State> ClusterReader::state(GroupId group) {
+  for (int i = 0; i < kStateAttempts; ++i) {
+    State state;
+    TRY_ASSIGN(fits, read_state(group, state));
+    if (fits) return state;
+  }
+  return fail(Errc::kUnavailable, "the catalogue changes too often to be copied; try again");
+}
+
+Result<ClusterReader::StatePage> ClusterReader::read_state_page(GroupId group,
+                                                                const std::string& after_key) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  request.mutable_read_group()->mutable_state()->set_after_key(after_key);
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  StatePage state{.reply = std::move(page.reply), .part = {}};
+  const Bytes bytes = page.payload.bytes();
+  if (!state.part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return wrong_reply();
+  }
+  return state;
+}
+
+Result<bool> ClusterReader::read_state(GroupId group, State& out) {
+  std::optional<std::uint64_t> applied;
+  std::string after;
+  for (bool more = true; more;) {
+    TRY_ASSIGN(page, read_state_page(group, after));
+    const wire::ReadGroupReply& reply = page.reply;
+    if (group == kMetaGroup && applied.value_or(reply.applied()) != reply.applied()) return false;
+    applied = reply.applied();
+    more = reply.more();
+    // The keys must ascend, or a faulty node could keep this loop running for ever.
+    if (more && (page.part.pairs().empty() || page.part.pairs().rbegin()->key() <= after)) {
+      return wrong_reply();
+    }
+    if (more) after = page.part.pairs().rbegin()->key();
+    out.command_version = std::max(out.command_version, reply.command_version());
+    out.state.MergeFrom(page.part);
+  }
+  out.state.set_group(group.value());
+  return true;
+}
+
+Result<ClusterReader::Batches> ClusterReader::batches(GroupId group, TimeUs after, TimeUs until) {
+  wire::Request request;
+  request.mutable_read_group()->set_group(group.value());
+  wire::BatchesWish& wish = *request.mutable_read_group()->mutable_batches();
+  wish.set_after_us(after);
+  wish.set_until_us(until);
+  TRY_ASSIGN(page, read_group(std::move(request)));
+  Batches found{.batches = {}, .next_after = page.reply.next_after_us()};
+  std::size_t used = 0;
+  TimeUs last = after;
+  for (const wire::GroupBatch& batch : page.reply.batches()) {
+    const bool valid = batch.append_time_us() > last && batch.append_time_us() <= until &&
+                       batch.bytes() <= page.payload.size() - used && batch.record_count() > 0;
+    if (!valid) return wrong_reply();
+    last = batch.append_time_us();
+    Payload payload = page.payload.slice(used, batch.bytes());
+    used += batch.bytes();
+    if (crc32c(payload.bytes()) != batch.crc()) {
+      return fail(Errc::kCorrupt,
+                  fmt::format("a batch of group {} fails its checksum", group.value()));
+    }
+    found.batches.push_back(entry_of(batch, std::move(payload)));
+  }
+  if (found.next_after <= after || found.next_after < last || found.next_after > until) {
+    return wrong_reply();
+  }
+  return found;
+}
+
+}  // namespace lignum::net

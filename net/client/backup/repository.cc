@@ -1,0 +1,429 @@
+#include "net/client/backup/repository.h"
+
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <expected>
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/bundle.h"
+#include "net/proto/backup.pb.h"
+#include "net/tls/cluster_keys.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/record_batch.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+namespace {
+
+constexpr std::size_t kHashBytes = 32;
+constexpr std::size_t kClusterDigits = 32;
+constexpr std::size_t kDateDigits = 8;
+// The tag and the length of the seal, as a protobuf field.
+constexpr std::string_view kSealStart = "\x7a\x60";
+constexpr std::size_t kSignatureBytes = 64;
+constexpr std::size_t kSealBytes = kSealStart.size() + kSignatureBytes + kHashBytes;
+
+std::string hash_of(Bytes bytes) {
+  std::string hash(kHashBytes, '\0');
+  CHECK(EVP_Q_digest(nullptr, "SHA256", nullptr, bytes.data(), bytes.size(),
+                     reinterpret_cast<unsigned char*>(hash.data()), nullptr) == 1);
+  return hash;
+}
+
+std::string to_digits(std::string_view bytes) {
+  std::string digits;
+  for (const char byte : bytes) digits += fmt::format("{:02x}", static_cast<unsigned char>(byte));
+  return digits;
+}
+
+bool are_digits(std::string_view text) {
+  return text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+}
+
+std::vector<std::byte> encode(const google::protobuf::MessageLite& message) {
+  std::vector<std::byte> bytes(message.ByteSizeLong());
+  CHECK(message.SerializeToArray(bytes.data(), static_cast<int>(bytes.size())));
+  return bytes;
+}
+
+template <class Message>
+Result<Message> decode(Bytes bytes, std::string_view name) {
+  Message message;
+  if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return message;
+  return fail(Errc::kCorrupt, fmt::format("{} cannot be decoded", name));
+}
+
+std::string digest_for_seal(std::string_view place, std::string_view message) {
+  const std::string text = fmt::format("{}\n{}", place, message);
+  return hash_of(std::as_bytes(std::span(text)));
+}
+
+// Returns the bytes of a BackupRecord or an OpenBackup, followed by its seal.
+template <class Message>
+Result<std::string> encode_sealed(const Message& message, std::string_view place,
+                                  const BackupKeys& keys, const BackupSigner& sign) {
+  const std::string bytes = message.SerializeAsString();
+  const std::string digest = digest_for_seal(place, bytes);
+  TRY_ASSIGN(signature, sign(digest));
+  if (!BackupSignature{
+          .public_key = message.cluster_key(), .digest = digest, .signature = signature}
+           .is_valid()) {
+    return fail(Errc::kUnavailable, "the cluster's token changed during the backup; try again");
+  }
+  std::string mac(kHashBytes, '\0');
+  if (!message.key_id().empty()) {
+    TRY_ASSIGN(key, keys.find(message.key_id()));
+    mac = key->authenticate(digest);
+  }
+  return fmt::format("{}{}{}{}", bytes, kSealStart, signature, mac);
+}
+
+// Decodes the result of encode_sealed(). The HMAC is checked only if `keys` has its key.
+template <class Message>
+Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_view place,
+                              const BackupKeys& keys) {
+  const auto altered = [path](std::string_view why) {
+    return fail(Errc::kCorrupt, fmt::format("{} is damaged or forged: {}", path, why));
+  };
+  const std::string_view text(reinterpret_cast<const char*>(file.data()), file.size());
+  if (text.size() < kSealBytes || !text.substr(text.size() - kSealBytes).starts_with(kSealStart)) {
+    return altered("it has no signature");
+  }
+  const std::size_t size = text.size() - kSealBytes;
+  TRY_ASSIGN(message, decode<Message>(file.first(size), path));
+  const std::string digest = digest_for_seal(place, text.substr(0, size));
+  const BackupSignature signature{
+      .public_key = message.cluster_key(),
+      .digest = digest,
+      .signature = text.substr(size + kSealStart.size(), kSignatureBytes)};
+  if (!signature.is_valid()) return altered("its signature is wrong");
+  // The id appears in messages.
+  if (message.key_id().size() > kHashBytes || !are_digits(message.key_id())) {
+    return altered("the id of its backup key is malformed");
+  }
+  const auto key = keys.find(message.key_id());
+  if (key && CRYPTO_memcmp((*key)->authenticate(digest).data(), file.last(kHashBytes).data(),
+                           kHashBytes) != 0) {
+    return altered(fmt::format("it was not written with backup key {}", message.key_id()));
+  }
+  return message;
+}
+
+Error named(const Error& error, std::string_view name) {
+  return {error.code(), fmt::format("{}: {}", name, error.message())};
+}
+
+// Reads an object and applies `check` to it. If the object was deleted, overwritten or made
+// unreadable, a noncurrent version that passes the check takes its place.
+Result<std::vector<std::byte>> get_checked(storage::BackupStore& store, const std::string& name,
+                                           const std::function<Result<void>(Bytes)>& check) {
+  auto bytes = store.get(name);
+  const Result<void> checked = bytes ? check(*bytes) : std::unexpected(bytes.error());
+  if (checked) return bytes;
+  const Errc code = checked.error().code();
+  if (code != Errc::kUnavailable && code != Errc::kCancelled) {
+    TRY_ASSIGN(old, store.get_old_version(name, [&](Bytes it) { return check(it).has_value(); }));
+    if (old) return *std::move(old);
+  }
+  return std::unexpected(checked.error());
+}
+
+// True if `record` says of each shard what `shards` does.
+bool are_same(const schema::BundleRecord& record, const BundleShards& shards) {
+  return std::ranges::equal(
+      record.shards(), shards,
+      [](const schema::BundleShard& said, const BundleShards::value_type& found) {
+        const schema::BundleShard& shard = found.second;
+        return key_of(said) == found.first && said.first() == shard.first() &&
+               said.end() == shard.end() && said.bytes() == shard.bytes();
+      });
+}
+
+}  // namespace
+
+std::string backup_time(TimeUs moment) {
+  using namespace std::chrono;
+  const sys_time<microseconds> time{microseconds(moment)};
+  const auto day = floor<days>(time);
+  const year_month_day date(day);
+  const hh_mm_ss clock(time - day);
+  return fmt::format("{:04}{:02}{:02}T{:02}{:02}{:02}{:06}Z", static_cast<int>(date.year()),
+                     static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
+                     clock.hours().count(), clock.minutes().count(), clock.seconds().count(),
+                     clock.subseconds().count());
+}
+
+std::string cluster_name(std::string_view id) { return to_digits(id); }
+
+std::string cluster_id(std::string_view name) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string id;
+  for (std::size_t i = 0; i + 1 < name.size(); i += 2) {
+    id += static_cast<char>(kDigits.find(name[i]) * 16 + kDigits.find(name[i + 1]));
+  }
+  return id;
+}
+
+std::string missing_in(const schema::BackupRecord& backup) {
+  // The same trouble may strike hundreds of groups.
+  constexpr std::size_t kReasonsMax = 3;
+  std::string missing;
+  std::size_t reasons = 0;
+  for (const schema::GroupBackup& group : backup.groups()) {
+    if (group.missing().empty() || ++reasons > kReasonsMax) continue;
+    missing += (missing.empty() ? "" : "; ") + group.missing();
+  }
+  if (reasons > kReasonsMax) missing += fmt::format("; and {} more groups", reasons - kReasonsMax);
+  return missing;
+}
+
+bool is_complete(const schema::BackupRecord& backup) { return missing_in(backup).empty(); }
+
+TimeUs order_of(const schema::BackupRecord& backup) {
+  return std::max(backup.moment_us(), backup.order_us());
+}
+
+TimeUs begun_at(const schema::BackupRecord& backup) {
+  return backup.begun_us() != 0 ? backup.begun_us() : backup.moment_us();
+}
+
+bool is_damage(const Error& error) {
+  return error.code() == Errc::kCorrupt || error.code() == Errc::kNotFound ||
+         error.code() == Errc::kUnsupported;
+}
+
+Result<std::vector<std::string>> BackupFolder::clusters(storage::BackupStore& store) {
+  TRY_ASSIGN(names, store.folders());
+  std::erase_if(names, [](const std::string& name) {
+    return name.size() != kClusterDigits || !are_digits(name);
+  });
+  return names;
+}
+
+std::string BackupFolder::path_of(Part part) const {
+  constexpr std::array<std::string_view, 3> kNames = {"data", "backups", "open"};
+  return fmt::format("{}/{}", cluster_, kNames.at(static_cast<std::size_t>(part)));
+}
+
+Result<storage::StoredObjects> BackupFolder::objects(Part part) {
+  TRY_ASSIGN(found, store_.list(path_of(part)));
+  // What somebody else has put there is neither read nor deleted.
+  std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
+    const std::string& name = each.first;
+    if (part == Part::kData) return name.size() != 2 * kHashBytes || !are_digits(name);
+    return name.find('T') != kDateDigits || !are_digits(name.substr(0, kDateDigits));
+  });
+  return found;
+}
+
+Result<storage::StoredObject> BackupFolder::find(Part part, const std::string& name) {
+  return store_.find(path_of(part) + "/" + name);
+}
+
+Result<void> BackupFolder::remove(Part part, const std::string& name) {
+  return store_.remove(path_of(part) + "/" + name);
+}
+
+Result<void> BackupFolder::lock(const schema::ObjectName& object, TimeUs until) {
+  return store_.lock(path_of(object), until);
+}
+
+Result<std::vector<std::string>> BackupFolder::backups() {
+  TRY_ASSIGN(found, objects(Part::kBackups));
+  std::vector<std::string> names;
+  for (const auto& [name, object] : found) names.push_back(name);
+  std::ranges::reverse(names);
+  return names;
+}
+
+Result<schema::BackupRecord> BackupFolder::backup(const std::string& name) {
+  const std::string path = path_of(Part::kBackups) + "/" + name;
+  std::string hash;
+  TRY_ASSIGN(bytes, get_checked(store_, path, [&](Bytes found) -> Result<void> {
+               hash = to_digits(hash_of(found));
+               if (name.ends_with("-" + hash)) return {};
+               return fail(Errc::kCorrupt,
+                           fmt::format("{} is damaged: its hash is {}", path, hash));
+             }));
+  TRY_ASSIGN(backup,
+             decode_sealed<schema::BackupRecord>(bytes, path, path_of(Part::kBackups), keys_));
+  if (backup.format() > kBackupFormat) {
+    return fail(Errc::kUnsupported,
+                fmt::format("{} is from a newer version of Lignum: use that one", path));
+  }
+  if (name != backup_time(order_of(backup)) + "-" + hash) {
+    return fail(Errc::kCorrupt,
+                fmt::format("{} was renamed: it is of {}", path, backup_time(order_of(backup))));
+  }
+  return backup;
+}
+
+Result<std::string> BackupFolder::put_backup(const schema::BackupRecord& backup,
+                                             const BackupSigner& sign) {
+  TRY_ASSIGN(sealed, encode_sealed(backup, path_of(Part::kBackups), keys_, sign));
+  const Bytes bytes = std::as_bytes(std::span(sealed));
+  std::string name = fmt::format("{}-{}", backup_time(order_of(backup)), to_digits(hash_of(bytes)));
+  TRY(store_.put(path_of(Part::kBackups) + "/" + name, bytes));
+  return name;
+}
+
+std::string BackupFolder::name_of(const schema::ObjectName& object) {
+  return to_digits(object.sha256());
+}
+
+std::string BackupFolder::path_of(const schema::ObjectName& object) const {
+  return path_of(Part::kData) + "/" + name_of(object);
+}
+
+Result<schema::ObjectName> BackupFolder::put_data(Bytes bytes) {
+  schema::ObjectName object;
+  std::vector<std::byte> encrypted;
+  if (!keys_.encryption.empty()) {
+    encrypted = keys_.encryption.front().encrypt(bytes);
+    bytes = encrypted;
+    object.set_key_id(keys_.writing_id());
+  }
+  object.set_sha256(hash_of(bytes));
+  object.set_bytes(bytes.size());
+  TRY(store_.put(path_of(object), bytes));
+  TRY_ASSIGN(stored, store_.find(path_of(object)));
+  object.set_written_us(stored.written);
+  return object;
+}
+
+Result<std::vector<std::byte>> BackupFolder::get_data(const schema::ObjectName& object) {
+  const std::string name = path_of(object);
+  auto stored = get_checked(store_, name, [&](Bytes bytes) -> Result<void> {
+    if (bytes.size() == object.bytes() && hash_of(bytes) == object.sha256()) return {};
+    return fail(Errc::kCorrupt, bytes.size() == object.bytes()
+                                    ? fmt::format("{} is damaged: its bytes have changed", name)
+                                    : fmt::format("{} is damaged: it has {} bytes instead of {}",
+                                                  name, bytes.size(), object.bytes()));
+  });
+  if (!stored || object.key_id().empty()) return stored;
+  const auto key = keys_.find(object.key_id());
+  auto plaintext = key ? (*key)->decrypt(*stored) : std::unexpected(key.error());
+  if (!plaintext) return std::unexpected(named(plaintext.error(), name));
+  return plaintext;
+}
+
+Result<schema::ObjectName> BackupFolder::put_state(const schema::GroupState& state) {
+  return put_data(encode(state));
+}
+
+Result<schema::ObjectName> BackupFolder::put_list(const schema::BundleList& list) {
+  return put_data(encode(list));
+}
+
+Result<schema::GroupState> BackupFolder::state(const schema::GroupBackup& group) {
+  TRY_ASSIGN(bytes, get_data(group.state()));
+  const std::string name = path_of(group.state());
+  TRY_ASSIGN(state, decode<schema::GroupState>(bytes, name));
+  if (state.group() == group.group()) return state;
+  return fail(Errc::kCorrupt, fmt::format("{} is of another group", name));
+}
+
+Result<schema::BundleList> BackupFolder::list(const schema::GroupBackup& group) {
+  TRY_ASSIGN(bytes, get_data(group.list()));
+  const std::string name = path_of(group.list());
+  TRY_ASSIGN(list, decode<schema::BundleList>(bytes, name));
+  if (list.group() != group.group()) {
+    return fail(Errc::kCorrupt, fmt::format("{} is of another group", name));
+  }
+  TimeUs at = 0;
+  for (const schema::BundleRecord& bundle : list.bundles()) {
+    if (bundle.after_us() != at || bundle.until_us() <= at) {
+      return fail(Errc::kCorrupt, fmt::format("{}: its bundles do not follow one another", name));
+    }
+    at = bundle.until_us();
+  }
+  return list;
+}
+
+Result<std::vector<Entry>> BackupFolder::bundle(GroupId group, const schema::BundleRecord& record) {
+  const std::string name = path_of(record.object());
+  TRY_ASSIGN(bytes, get_data(record.object()));
+  auto batches = read_bundle(group, bytes);
+  if (!batches) return std::unexpected(named(batches.error(), name));
+  BundleShards shards;
+  for (const Entry& batch : *batches) {
+    if (batch.payload.size() < kBatchHeaderBytes) {
+      return fail(Errc::kCorrupt, fmt::format("{} has something that is no batch", name));
+    }
+    note_batch(shards, batch.header);
+  }
+  const bool in_time =
+      batches->empty() || (batches->front().header.append_time > record.after_us() &&
+                           batches->back().header.append_time <= record.until_us());
+  if (in_time && are_same(record, shards)) return batches;
+  return fail(Errc::kCorrupt, fmt::format("{} has other records than its list says", name));
+}
+
+Result<schema::OpenBackup> BackupFolder::open_backup(const std::string& name) {
+  const std::string path = path_of(Part::kOpen) + "/" + name;
+  TRY_ASSIGN(bytes, store_.get(path));
+  return decode_sealed<schema::OpenBackup>(bytes, path, path, keys_);
+}
+
+Result<void> BackupFolder::put_open(const std::string& name, const schema::OpenBackup& open,
+                                    const BackupSigner& sign) {
+  const std::string path = path_of(Part::kOpen) + "/" + name;
+  TRY_ASSIGN(sealed, encode_sealed(open, path, keys_, sign));
+  return store_.put(path, std::as_bytes(std::span(sealed)));
+}
+
+ShardKey key_of(const schema::BundleShard& shard) {
+  return {.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+}
+
+ShardKey key_of(const schema::ShardEnd& shard) {
+  return {.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+}
+
+void cover(ListCover& covered, const schema::BundleRecord& bundle) {
+  for (const schema::BundleShard& shard : bundle.shards()) {
+    const auto [at, is_new] = covered.try_emplace(key_of(shard));
+    if (shard.first() < at->second.end.value()) at->second.doubled = true;
+    if (is_new || at->second.end.value() != shard.first()) at->second.first = Offset(shard.first());
+    at->second.end = Offset(shard.end());
+  }
+}
+
+Result<void> check_cover(const schema::BundleList& list, const schema::GroupState& state) {
+  ListCover covered;
+  for (const schema::BundleRecord& bundle : list.bundles()) cover(covered, bundle);
+  for (const schema::ShardEnd& shard : state.shards()) {
+    const auto found = covered.find(key_of(shard));
+    if (found != covered.end() && found->second.doubled) {
+      return fail(Errc::kCorrupt, fmt::format("group {}: records of shard {}/{} are there twice",
+                                              state.group(), shard.stream(), shard.shard()));
+    }
+    if (shard.start() == shard.next()) continue;
+    if (found != covered.end() && found->second.first.value() <= shard.start() &&
+        found->second.end.value() == shard.next()) {
+      continue;
+    }
+    return fail(Errc::kCorrupt, fmt::format("group {}: records of shard {}/{} are missing",
+                                            state.group(), shard.stream(), shard.shard()));
+  }
+  return {};
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,142 @@
+#pragma once
+
+// The backups of one cluster in a store:
+//
+//     CLUSTER/data/SHA256            bundles (bundle.h), and messages of net/proto/backup.proto:
+//                                    GroupState and BundleList
+//     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
+//     CLUSTER/open/TIME[-GROUP]      OpenBackup
+//
+// CLUSTER is the cluster's id, SHA256 the hash of the object's bytes, both as hexadecimal digits.
+// TIME is the backup's moment in UTC, but always later than that of the backup before.
+//
+// With a backup key, the objects in data/ are encrypted (backup_keys.h). The other files end with a
+// seal, which has the form of field 15 of their message:
+//
+//     0x7a 0x60 | signature by `cluster_key`, 64 bytes | HMAC by the key `key_id` or zeros, 32
+//     bytes
+//
+// Both cover the SHA-256 of "CLUSTER/backups" or "CLUSTER/open/NAME", a line feed and the message.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/backup/backup_keys.h"
+#include "net/proto/backup.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+// The newest format that this version reads.
+inline constexpr std::uint32_t kBackupFormat = 1;
+
+// "20261222T115252123456Z".
+[[nodiscard]] std::string backup_time(TimeUs moment);
+// The name of the folder of the cluster with this id, and the id of a name from clusters().
+[[nodiscard]] std::string cluster_name(std::string_view id);
+[[nodiscard]] std::string cluster_id(std::string_view name);
+// Says which records a backup lacks. Empty if it is complete.
+[[nodiscard]] std::string missing_in(const schema::BackupRecord& backup);
+[[nodiscard]] bool is_complete(const schema::BackupRecord& backup);
+// The time in its name.
+[[nodiscard]] TimeUs order_of(const schema::BackupRecord& backup);
+// When a backup began, by the clock of the store.
+[[nodiscard]] TimeUs begun_at(const schema::BackupRecord& backup);
+
+// True if an error of BackupFolder is about the object: it is damaged, missing, archived, from a
+// newer version, or its key is missing. After other errors nothing is known of the object, because
+// the store has failed.
+[[nodiscard]] bool is_damage(const Error& error);
+
+// Returns the cluster's signature of a digest, as ClusterReader::sign() does.
+using BackupSigner = std::function<Result<std::string>(const std::string& digest)>;
+
+// Reads and writes the objects of one cluster. Everything that is read was checked: size and hash,
+// and that it can be decoded. Errors name the object: kCorrupt if it is damaged, kNotFound if it is
+// missing, kUnsupported if it is archived, from a newer version, or encrypted with an unknown key.
+//
+// A seal is checked against the keys that its own message names, which a forger can choose. Callers
+// that rely on the content must also compare those with trusted keys: see BackupKeys::check().
+class BackupFolder {
+ public:
+  // `cluster` is the folder's name. `store` must outlive this object.
+  BackupFolder(storage::BackupStore& store, std::string cluster, BackupKeys keys = {})
+      : store_(store), cluster_(std::move(cluster)), keys_(std::move(keys)) {}
+
+  // The names of the folders of clusters in a store.
+  [[nodiscard]] static Result<std::vector<std::string>> clusters(storage::BackupStore& store);
+  [[nodiscard]] const std::string& cluster() const { return cluster_; }
+  [[nodiscard]] const BackupKeys& keys() const { return keys_; }
+
+  // The names of the backups, the newest first.
+  [[nodiscard]] Result<std::vector<std::string>> backups();
+  [[nodiscard]] Result<schema::BackupRecord> backup(const std::string& name);
+  // Returns its name. kUnavailable if `sign` does not use the key that the record names.
+  [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
+                                               const BackupSigner& sign);
+
+  // As in BackupStore, for one of the three folders.
+  enum class Part : std::uint8_t { kData, kBackups, kOpen };
+  [[nodiscard]] Result<storage::StoredObjects> objects(Part part);
+  [[nodiscard]] Result<storage::StoredObject> find(Part part, const std::string& name);
+  [[nodiscard]] Result<void> remove(Part part, const std::string& name);
+
+  // The name of an object within Part::kData.
+  [[nodiscard]] static std::string name_of(const schema::ObjectName& object);
+  [[nodiscard]] Result<std::vector<std::byte>> get_data(const schema::ObjectName& object);
+  // As BackupStore::lock().
+  [[nodiscard]] Result<void> lock(const schema::ObjectName& object, TimeUs until);
+  [[nodiscard]] Result<schema::ObjectName> put_data(Bytes bytes);
+  [[nodiscard]] Result<schema::ObjectName> put_state(const schema::GroupState& state);
+  [[nodiscard]] Result<schema::ObjectName> put_list(const schema::BundleList& list);
+
+  [[nodiscard]] Result<schema::GroupState> state(const schema::GroupBackup& group);
+  // Also checks that the times and shards of its bundles follow one another.
+  [[nodiscard]] Result<schema::BundleList> list(const schema::GroupBackup& group);
+  // Returns the batches of a bundle in the order of their append times. Checks that it has what the
+  // list says. The record must name an object.
+  [[nodiscard]] Result<std::vector<Entry>> bundle(GroupId group,
+                                                  const schema::BundleRecord& record);
+
+  [[nodiscard]] Result<schema::OpenBackup> open_backup(const std::string& name);
+  [[nodiscard]] Result<void> put_open(const std::string& name, const schema::OpenBackup& open,
+                                      const BackupSigner& sign);
+
+ private:
+  [[nodiscard]] std::string path_of(Part part) const;
+  [[nodiscard]] std::string path_of(const schema::ObjectName& object) const;
+
+  storage::BackupStore& store_;
+  const std::string cluster_;
+  const BackupKeys keys_;
+};
+
+// The records [first, end) that a list has of a shard without a gap.
+struct ShardCover {
+  Offset first;
+  Offset end;
+  // Some offset is in two bundles: they are of different histories of the shard.
+  bool doubled = false;
+};
+using ListCover = std::map<ShardKey, ShardCover>;
+// Adds a bundle that follows those added before.
+void cover(ListCover& covered, const schema::BundleRecord& bundle);
+[[nodiscard]] ShardKey key_of(const schema::BundleShard& shard);
+[[nodiscard]] ShardKey key_of(const schema::ShardEnd& shard);
+
+// Checks that a list has all records that the state of the group promises: [start, next) of each
+// shard, and none twice. The error names the first shard that is wrong.
+[[nodiscard]] Result<void> check_cover(const schema::BundleList& list,
+                                       const schema::GroupState& state);
+
+}  // namespace lignum::net

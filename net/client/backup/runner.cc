@@ -1,0 +1,85 @@
+#include "net/client/backup/runner.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <future>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include <fmt/format.h>
+#include "net/client/asio_client.h"
+#include "net/client/backup/backup_job.h"
+#include "net/client/backup/cluster_reader.h"
+#include "net/client/backup/expiry.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "storage/io/sleep.h"
+#include "storage/object/object_store.h"
+#include "storage/text/units.h"
+
+namespace lignum::net {
+
+void ProgressMeter::update(std::uint64_t bytes, double part) {
+  const auto now = std::chrono::steady_clock::now();
+  if (now < shown_ + every_) return;
+  shown_ = now;
+  const double seconds = std::chrono::duration<double>(now - start_).count();
+  std::string text =
+      fmt::format("{} {}, {}/s", verb_, human_bytes(bytes),
+                  human_bytes(static_cast<std::uint64_t>(static_cast<double>(bytes) / seconds)));
+  if (part > 0) {
+    part = std::min(part, 1.0);
+    const std::chrono::seconds left(static_cast<std::int64_t>(seconds * (1 - part) / part));
+    text += fmt::format(", {:.0f} %, {} left", part * 100, human_duration(left));
+  }
+  show_(text);
+}
+
+Result<BackupOutcome> make_live_backup(const LiveBackup& backup, storage::BackupStore& store) {
+  using namespace std::chrono;
+  // A group without a leader has one again after seconds.
+  constexpr milliseconds kPatience{30'000};
+  constexpr milliseconds kLookEvery{100};
+  ClientOptions options = backup.cluster;
+  options.request_timeout = std::max(options.request_timeout, kPatience);
+  ClientShell client(std::move(options));
+  TRY(client.start());
+  ClusterReader cluster([&](wire::Request request) {
+    auto reply = client.begin_to_ask(std::move(request), std::nullopt, Retry::kIdempotent, {});
+    while (!backup.stop) {
+      if (reply.wait_for(kLookEvery) == std::future_status::ready) return reply.get();
+    }
+    return CallResult{
+        .error = Error(Errc::kCancelled, "interrupted"), .response = {}, .payload = {}};
+  });
+  std::uint64_t paid = 0;
+  auto last = steady_clock::now();
+  const auto progress = [&](const BackupProgress& copied) -> Result<void> {
+    // Each reply takes its share of time. What a slow store has delayed is not made up in a burst.
+    const std::uint64_t bytes = copied.bytes_done - std::min(paid, copied.bytes_done);
+    paid = copied.bytes_done;
+    if (backup.rate > 0) last += microseconds(bytes * 1'000'000 / backup.rate);
+    last = std::max(last, steady_clock::now() - seconds(1));
+    pause_unless(backup.stop, duration_cast<microseconds>(last - steady_clock::now()));
+    backup.meter.update(copied.bytes_done,
+                        static_cast<double>(copied.records_done) /
+                            static_cast<double>(std::max<std::uint64_t>(copied.records, 1)));
+    if (backup.stop) return fail(Errc::kCancelled, "interrupted");
+    return {};
+  };
+  return make_backup(cluster, store, {.progress = progress, .keys = backup.keys});
+}
+
+std::string describe(const Expired& expired) {
+  const std::string backups =
+      fmt::format("{} old backup{}", expired.backups, expired.backups == 1 ? "" : "s");
+  const std::string bytes = human_bytes(expired.bytes) + " that no backup needs";
+  if (expired.objects == 0) return expired.backups == 0 ? "" : "deleted " + backups;
+  return "deleted " + (expired.backups == 0 ? bytes : backups + ", and " + bytes);
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,228 @@
+#include "net/client/backup/verify.h"
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <span>
+#include <string>
+#include <utility>
+
+#include <fmt/format.h>
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/repository.h"
+#include "net/proto/backup.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/checksums.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+namespace {
+
+class Checker {
+ public:
+  Checker(storage::BackupStore& store,
+          const std::function<Result<void>(const BackupCheck&)>& progress, const BackupKeys& keys)
+      : store_(store), progress_(progress), keys_(keys) {}
+
+  Result<BackupCheck> run() {
+    TRY_ASSIGN(clusters, BackupFolder::clusters(store_));
+    for (const std::string& cluster : clusters) {
+      TRY_ASSIGN(data, BackupFolder(store_, cluster).objects(BackupFolder::Part::kData));
+      for (const auto& [name, object] : data) found_.bytes_stored += object.bytes;
+    }
+    for (const std::string& cluster : clusters) {
+      BackupFolder folder(store_, cluster, keys_);
+      bundles_.clear();
+      TRY_ASSIGN(names, folder.backups());
+      for (const std::string& name : names) TRY(judge(folder, name));
+    }
+    return std::move(found_);
+  }
+
+ private:
+  Result<void> judge(BackupFolder& folder, const std::string& name) {
+    const std::string which =
+        fmt::format("backup {} of cluster {}", name.substr(0, name.find('-')), folder.cluster());
+    const auto backup = folder.backup(name);
+    if (const auto accepted = backup ? keys_.check(*backup) : Result<void>(); !accepted) {
+      ++found_.backups;
+      found_.unverified.push_back(fmt::format("{}: {}", which, accepted.error().message()));
+      return {};
+    }
+    Result<void> checked = backup ? check_backup(folder, *backup) : std::unexpected(backup.error());
+    if (!checked && !is_damage(checked.error())) return checked;
+    if (!checked) {
+      // It may have expired meanwhile.
+      const auto there = folder.find(BackupFolder::Part::kBackups, name);
+      if (!there && there.error().code() == Errc::kNotFound) return {};
+    }
+    ++found_.backups;
+    if (!checked) {
+      found_.damage.push_back(fmt::format("{}: {}", which, checked.error().message()));
+    } else if (!is_complete(*backup)) {
+      found_.incomplete.push_back(fmt::format("{}: {}", which, missing_in(*backup)));
+    }
+    return {};
+  }
+
+  Result<void> check_backup(BackupFolder& folder, const schema::BackupRecord& backup) {
+    TRY(check_record(backup));
+    for (const schema::GroupBackup& group : backup.groups()) {
+      // Nothing of it could be copied, and the backup says so.
+      if (!group.has_state()) continue;
+      TRY_ASSIGN(state, folder.state(group));
+      TRY(count(group.state().bytes()));
+      if (GroupId(group.group()) == kMetaGroup) continue;
+      TRY_ASSIGN(list, folder.list(group));
+      TRY(count(group.list().bytes()));
+      TRY(check_cover(list, state));
+      ShardChains chains;
+      for (const schema::BundleRecord& bundle : list.bundles()) {
+        if (bundle.has_object()) TRY(check_bundle(folder, GroupId(group.group()), bundle, chains));
+      }
+      TRY(chains.check(state));
+    }
+    return {};
+  }
+
+  // Backups share most of their bundles, so each is read once.
+  Result<void> check_bundle(BackupFolder& folder, GroupId group, const schema::BundleRecord& bundle,
+                            ShardChains& chains) {
+    const ShardChains::Links before = chains.before(bundle);
+    schema::BundleRecord undated = bundle;
+    undated.mutable_object()->clear_written_us();
+    const auto [at, is_new] = bundles_.try_emplace({undated.SerializeAsString(), before});
+    if (is_new) {
+      const auto batches = folder.bundle(group, bundle);
+      if (batches) {
+        at->second = ShardChains::after(before, *batches);
+      } else {
+        at->second = std::unexpected(batches.error());
+      }
+      TRY(count(bundle.object().bytes()));
+    }
+    if (!at->second) return std::unexpected(at->second.error());
+    chains.pass(*at->second);
+    return {};
+  }
+
+  Result<void> count(std::uint64_t bytes) {
+    ++found_.objects;
+    found_.bytes += bytes;
+    return progress_(found_);
+  }
+
+  storage::BackupStore& store_;
+  const std::function<Result<void>(const BackupCheck&)>& progress_;
+  const BackupKeys& keys_;
+  BackupCheck found_;
+  // The chains after each bundle, by its record in the list and the chains before it.
+  std::map<std::pair<std::string, ShardChains::Links>, Result<ShardChains::Links>> bundles_;
+};
+
+}  // namespace
+
+Result<void> check_record(const schema::BackupRecord& backup) {
+  if (backup.command_version() > kCommandVersion) {
+    return fail(Errc::kUnsupported,
+                "the backup is from a newer version of Lignum: install that one here");
+  }
+  if (backup.groups().empty() || backup.groups(0).group() != kMetaGroup.value() ||
+      !backup.groups(0).has_state()) {
+    return fail(Errc::kCorrupt, "the backup has no catalogue");
+  }
+  for (const schema::GroupBackup& group : backup.groups()) {
+    if (group.has_state() || !group.missing().empty()) continue;
+    return fail(Errc::kCorrupt, fmt::format("the backup has nothing of group {}", group.group()));
+  }
+  return {};
+}
+
+Result<void> PresenceCheck::check(const schema::BackupRecord& backup) {
+  if (!listed_) {
+    TRY_ASSIGN(data, folder_.objects(BackupFolder::Part::kData));
+    data_ = std::move(data);
+    listed_ = true;
+  }
+  for (const schema::GroupBackup& group : backup.groups()) TRY(check_group(group));
+  return {};
+}
+
+Result<void> PresenceCheck::check_group(const schema::GroupBackup& group) {
+  if (group.has_state()) TRY(check_object(group.state()));
+  if (!group.has_list() || sound_lists_.contains(group.list().sha256())) return {};
+  TRY_ASSIGN(list, folder_.list(group));
+  for (const schema::BundleRecord& bundle : list.bundles()) {
+    if (bundle.has_object()) TRY(check_object(bundle.object()));
+  }
+  sound_lists_.insert(group.list().sha256());
+  return {};
+}
+
+Result<void> PresenceCheck::check_object(const schema::ObjectName& object) {
+  storage::StoredObject& listed = data_[BackupFolder::name_of(object)];
+  if (listed.written != 0 && listed.bytes == object.bytes() && !listed.archived) return {};
+  // It may be listed late, or have been retrieved from the archive. If not, the error says why.
+  TRY(folder_.get_data(object));
+  listed = {.bytes = object.bytes(), .written = 1};
+  return {};
+}
+
+ShardChains::Links ShardChains::before(const schema::BundleRecord& bundle) const {
+  Links links;
+  for (const schema::BundleShard& shard : bundle.shards()) {
+    const auto known = links_.find(key_of(shard));
+    const Link link = known == links_.end() ? Link() : known->second;
+    // After a gap the chain is not known.
+    if (link.next.value() == shard.first()) links.emplace(key_of(shard), link);
+  }
+  return links;
+}
+
+ShardChains::Links ShardChains::after(Links links, std::span<const Entry> batches) {
+  for (const Entry& batch : batches) {
+    const EntryHeader& header = batch.header;
+    const auto link = links.find(header.shard);
+    if (link == links.end()) continue;
+    link->second = {.next = header.base_offset + header.record_count,
+                    .chain = shard_chain(link->second.chain,
+                                         {.base = header.base_offset,
+                                          .count = header.record_count,
+                                          .append_time = header.append_time},
+                                         batch.payload.bytes())};
+  }
+  return links;
+}
+
+void ShardChains::pass(const Links& links) {
+  for (const auto& [key, link] : links) links_.insert_or_assign(key, link);
+}
+
+Result<void> ShardChains::check(const schema::GroupState& state) const {
+  for (const schema::ShardEnd& shard : state.shards()) {
+    const auto link = links_.find(key_of(shard));
+    const Hash128 stated{.low = shard.chain_low(), .high = shard.chain_high()};
+    // A backup states no chain if records were deleted while it copied them.
+    const bool comparable =
+        link != links_.end() && link->second.next.value() == shard.next() && stated != Hash128{};
+    if (!comparable || link->second.chain == stated) continue;
+    return fail(
+        Errc::kCorrupt,
+        fmt::format("group {}: the records of shard {}/{} are not those that the cluster had",
+                    state.group(), shard.stream(), shard.shard()));
+  }
+  return {};
+}
+
+Result<BackupCheck> check_backups(storage::BackupStore& store,
+                                  const std::function<Result<void>(const BackupCheck&)>& progress,
+                                  const BackupKeys& keys) {
+  return Checker(store, progress, keys).run();
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,94 @@
+#pragma once
+
+// Whether a backup can be restored. `logctl backup verify` and `logd restore` use the same checks.
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/repository.h"
+#include "net/proto/backup.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::net {
+
+// kUnsupported if the backup is from a newer version, kCorrupt if it has no catalogue.
+[[nodiscard]] Result<void> check_record(const schema::BackupRecord& backup);
+
+// Computes the shard chains of a group from the bundles of its list. For shards that a backup has
+// from offset 0 on, this proves that it has the records that the cluster had.
+class ShardChains {
+ public:
+  // The chain before the offset `next`.
+  struct Link {
+    Offset next;
+    Hash128 chain;
+    friend auto operator<=>(const Link&, const Link&) = default;
+  };
+  using Links = std::map<ShardKey, Link>;
+
+  // Returns the chains that a bundle continues.
+  [[nodiscard]] Links before(const schema::BundleRecord& bundle) const;
+  // Returns `links`, continued over the batches of that bundle.
+  [[nodiscard]] static Links after(Links links, std::span<const Entry> batches);
+  // Notes the result of after(). Bundles must come in the order of their list.
+  void pass(const Links& links);
+  // After the last bundle. kCorrupt if a chain is not the one in `state`.
+  [[nodiscard]] Result<void> check(const schema::GroupState& state) const;
+
+ private:
+  Links links_;
+};
+
+// Checks that the objects of backups exist and are not archived, without reading their bundles.
+// Lists the store once, and reads the list of each group once.
+class PresenceCheck {
+ public:
+  // `folder` must outlive this object.
+  explicit PresenceCheck(BackupFolder& folder) : folder_(folder) {}
+
+  // Fails as BackupFolder does, for the first object that a restore could not read.
+  [[nodiscard]] Result<void> check(const schema::BackupRecord& backup);
+
+ private:
+  [[nodiscard]] Result<void> check_group(const schema::GroupBackup& group);
+  [[nodiscard]] Result<void> check_object(const schema::ObjectName& object);
+
+  BackupFolder& folder_;
+  bool listed_ = false;
+  storage::StoredObjects data_;
+  // The hashes of the lists whose bundles are all there.
+  std::set<std::string> sound_lists_;
+};
+
+struct BackupCheck {
+  std::uint64_t backups = 0;
+  // Objects that were read, and their bytes.
+  std::uint64_t objects = 0;
+  std::uint64_t bytes = 0;
+  // Bytes of all objects in the store; about so many are read.
+  std::uint64_t bytes_stored = 0;
+  // One sentence for each problem: which backup cannot be restored, and why.
+  std::vector<std::string> damage;
+  // The same for sound backups that lack records.
+  std::vector<std::string> incomplete;
+  // The same for backups that were not read, because BackupKeys::check() refuses them.
+  std::vector<std::string> unverified;
+};
+
+// Reads every object of every backup in a store, and checks that each backup can be restored:
+// hashes, lengths, the batches in the bundles, and that no record is missing. Needs no cluster.
+// Fails if the store does. `progress` is called after each object; an error ends the check.
+[[nodiscard]] Result<BackupCheck> check_backups(
+    storage::BackupStore& store, const std::function<Result<void>(const BackupCheck&)>& progress,
+    const BackupKeys& keys = {});
+
+}  // namespace lignum::net

@@ -1,0 +1,207 @@
+#include "net/client/connection_string.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/tls/cluster_keys.h"
+#include "net/tls/tls_session.h"
+#include "raft/base/error.h"
+
+namespace lignum {
+
+namespace {
+
+std::unexpected<Error> refuse(std::string_view endpoint, std::string_view what) {
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not an endpoint: {}; write HOST:PORT, as in {}", endpoint, what,
+                          kDefaultEndpoint));
+}
+
+// Beyond ASCII is left to the resolver.
+bool in_name(char character) {
+  const auto byte = static_cast<unsigned char>(character);
+  return byte >= 0x80 || (byte >= '0' && byte <= '9') || (byte >= 'a' && byte <= 'z') ||
+         (byte >= 'A' && byte <= 'Z') || byte == '.' || byte == '-' || byte == '_';
+}
+
+// Between brackets: an IPv6 address, with a zone such as fe80::1%eth0.
+bool in_brackets(char character) {
+  return in_name(character) || character == ':' || character == '%';
+}
+
+Result<void> check_host(std::string_view endpoint, std::string_view host) {
+  if (host.empty() || host == "[]") return refuse(endpoint, "it has no host");
+  std::string_view name = host;
+  const bool bracketed = host.front() == '[' && host.back() == ']';
+  if (bracketed) name = host.substr(1, host.size() - 2);
+  if (!bracketed && std::ranges::count(host, ':') > 1) {
+    return refuse(endpoint, "an IPv6 address needs brackets, as in [::1]:7400");
+  }
+  const auto bad = std::ranges::find_if_not(name, bracketed ? in_brackets : in_name);
+  if (bad == name.end()) return {};
+  return refuse(endpoint,
+                fmt::format("'{}' is not allowed in the host '{}'", std::string(1, *bad), host));
+}
+
+Result<void> check_endpoint(std::string_view endpoint) {
+  const std::size_t colon = endpoint.rfind(':');
+  if (colon == std::string_view::npos || endpoint.ends_with(']')) {
+    return refuse(endpoint, "it has no port");
+  }
+  if (const std::size_t scheme = endpoint.find("://"); scheme != std::string_view::npos) {
+    return refuse(endpoint, fmt::format("leave out the '{}'", endpoint.substr(0, scheme + 3)));
+  }
+  TRY(check_host(endpoint, endpoint.substr(0, colon)));
+  const std::string_view port = endpoint.substr(colon + 1);
+  std::uint16_t number = 0;
+  const auto [rest, error] = std::from_chars(port.data(), port.data() + port.size(), number);
+  if (error == std::errc{} && rest == port.data() + port.size() && number != 0) return {};
+  return refuse(endpoint, fmt::format("'{}' is not a port from 1 to 65535", port));
+}
+
+}  // namespace
+
+Result<std::vector<std::string>> parse_endpoints(std::string_view text) {
+  std::vector<std::string> endpoints;
+  while (!text.empty()) {
+    const std::size_t comma = std::min(text.find(','), text.size());
+    const std::string_view one = text.substr(0, comma);
+    text.remove_prefix(std::min(comma + 1, text.size()));
+    if (one.empty()) continue;
+    TRY(check_endpoint(one));
+    endpoints.emplace_back(one);
+  }
+  if (!endpoints.empty()) return endpoints;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("no endpoint was given; write HOST:PORT, as in {}", kDefaultEndpoint));
+}
+
+namespace {
+
+constexpr std::string_view kScheme = "lignum://";
+constexpr std::string_view kKeyStart = "lgn_";
+constexpr std::string_view kSpace = " \t\r\n";
+// Of 32 bytes in base64url.
+constexpr std::size_t kSecretLength = 43;
+
+std::unexpected<Error> refuse(std::string_view what) {
+  return fail(Errc::kInvalidArgument, fmt::format("the login line is wrong: {}", what));
+}
+
+bool in_base64url(char character) {
+  return (character >= 'a' && character <= 'z') || (character >= 'A' && character <= 'Z') ||
+         (character >= '0' && character <= '9') || character == '-' || character == '_';
+}
+
+// `name` is the part of the line that `text` is; `text` itself is not quoted.
+Result<void> check_secret(std::string_view name, std::string_view text) {
+  if (text.size() < kSecretLength) {
+    return refuse(fmt::format("{} is incomplete; copy the whole line", name));
+  }
+  if (text.size() == kSecretLength && std::ranges::all_of(text, in_base64url)) return {};
+  return refuse(fmt::format("{} has characters that do not belong there", name));
+}
+
+Result<void> check_user(std::string_view user, std::string_view key) {
+  if (user.empty()) return refuse("it has no user; it begins with lignum://USER:KEY@");
+  if (!key.starts_with(kKeyStart)) {
+    return refuse(fmt::format("the key must begin with {}", kKeyStart));
+  }
+  return check_secret("the key", key.substr(kKeyStart.size()));
+}
+
+Result<std::vector<std::string>> parse_cluster_keys(std::string_view text) {
+  std::vector<std::string> keys;
+  while (true) {
+    const std::size_t comma = std::min(text.find(','), text.size());
+    TRY(check_secret("the public key of the cluster, its last part,", text.substr(0, comma)));
+    keys.emplace_back(text.substr(0, comma));
+    if (comma == text.size()) return keys;
+    text.remove_prefix(comma + 1);
+  }
+}
+
+}  // namespace
+
+Result<LoginLine> parse_login_line(std::string_view text) {
+  const std::size_t first = text.find_first_not_of(kSpace);
+  if (first == std::string_view::npos) return refuse("it is empty");
+  text = text.substr(first, text.find_last_not_of(kSpace) + 1 - first);
+  if (!text.starts_with(kScheme)) return refuse(fmt::format("it must begin with {}", kScheme));
+  if (text.find_first_of(kSpace) != std::string_view::npos) {
+    return refuse("there is a space or a line break in it; copy it as one line");
+  }
+  text.remove_prefix(kScheme.size());
+  // No part contains the character that ends it.
+  const std::size_t slash = std::min(text.find('/'), text.size());
+  const std::string_view place = text.substr(0, slash);
+  const std::size_t at = place.rfind('@');
+  const std::size_t colon = place.find(':');
+  if (at == std::string_view::npos || colon > at) {
+    return refuse("it has no user or no key; it begins with lignum://USER:KEY@");
+  }
+  LoginLine line{.user = std::string(place.substr(0, colon)),
+                 .key = std::string(place.substr(colon + 1, at - colon - 1)),
+                 .endpoints = {},
+                 .cluster_keys = {}};
+  TRY(check_user(line.user, line.key));
+  const std::string_view endpoints = place.substr(at + 1);
+  if (!endpoints.empty()) {
+    // The error quotes an address.
+    if (endpoints.contains(kKeyStart)) return refuse("there is a key among the addresses");
+    auto parsed = parse_endpoints(endpoints);
+    if (!parsed) return refuse(parsed.error().message());
+    line.endpoints = *std::move(parsed);
+  }
+  if (slash == text.size()) {
+    return refuse("the public key of the cluster is missing at its end; copy the whole line");
+  }
+  TRY_ASSIGN(keys, parse_cluster_keys(text.substr(slash + 1)));
+  line.cluster_keys = std::move(keys);
+  return line;
+}
+
+std::string print_login_line(const LoginLine& line) {
+  return fmt::format("{}{}:{}@{}/{}", kScheme, line.user, line.key, fmt::join(line.endpoints, ","),
+                     fmt::join(line.cluster_keys, ","));
+}
+
+}  // namespace lignum
+
+namespace lignum::net {
+
+Result<ClientAccess> read_access(const ClientOptions& options) {
+  ClientAccess access{.protection = {.tls = nullptr, .insecure = options.insecure},
+                      .user = {},
+                      .key = {},
+                      .endpoints = options.endpoints};
+  if (!options.login.empty() && !options.token.empty()) {
+    return fail(Errc::kInvalidArgument, "a client needs a login line or a token, not both");
+  }
+  if (!options.login.empty()) {
+    TRY_ASSIGN(line, parse_login_line(options.login));
+    access.protection.tls = std::make_shared<const TlsClient>(std::move(line.cluster_keys));
+    access.user = std::move(line.user);
+    access.key = std::move(line.key);
+    if (!line.endpoints.empty()) access.endpoints = std::move(line.endpoints);
+  } else if (!options.token.empty()) {
+    TRY_ASSIGN(keys, ClusterKeys::derive(options.token));
+    access.protection.tls = std::make_shared<const TlsClient>(*keys);
+  }
+  return access;
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,111 @@
+#pragma once
+
+// Cuts a stream of bytes into items: lines, NUL-separated items or JSON lines.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/parse/container_line.h"
+
+namespace lignum::ingest {
+
+// kRecords: JSON as `read -o json` prints it (net/client/ingest/record_json.h).
+enum class InputFormat : unsigned char { kLines, kNull, kJson, kRecords };
+
+// When a line was written, which matters if it has no time of its own.
+struct LineAge {
+  // The reader of a growing file had just been at its end.
+  bool is_new = false;
+  // Not later than this time.
+  std::optional<TimeMs> latest;
+  // It belongs to the line before it, such as a line of a stack trace.
+  bool follows = false;
+};
+
+struct Item {
+  // Without its delimiter; valid until the next call of the reader.
+  std::string_view text;
+  // The next item continues this one, which is too long for the reader's buffer.
+  bool continues = false;
+  // Set if a container runtime had written the text into its log file.
+  std::optional<storage::ContainerMark> container = std::nullopt;
+  LineAge age = {};
+};
+
+// Reads through `source`, which fills a buffer and returns how many bytes it got, 0 at the end, or
+// an error. One thread uses it; it holds one item at a time.
+//
+// Runs of NUL bytes are left out of lines, and end the line before them. They appear in a file that
+// was truncated while a program wrote to it, or that lost its last writes in a crash.
+class ItemReader {
+ public:
+  using Source = std::function<Result<std::size_t>(char* buffer, std::size_t bytes)>;
+
+  struct Options {
+    InputFormat format = InputFormat::kLines;
+    // Fail with kTooLarge for an item over the limit, and keep NUL bytes.
+    bool strict = false;
+    // Keep a CR at the end of a line, and a byte order mark. Otherwise CR LF ends a line as LF
+    // does.
+    bool raw = false;
+  };
+  // A longer item is returned in pieces.
+  static constexpr std::size_t kItemBytesMax = std::size_t{8} << 20;
+  // Limit of a strict reader, except for kRecords: a record may be six times as long as JSON.
+  static constexpr std::size_t kStrictItemBytesMax = std::size_t{1} << 20;
+
+  struct LeftOut {
+    std::uint64_t nul_bytes = 0;
+    // Number of the item with the first of them.
+    std::size_t first_item = 0;
+  };
+
+  ItemReader(Source source, Options options);
+
+  // The next item; none at the end. The last item needs no delimiter. Blank JSON lines are counted
+  // and skipped, because many files end with one.
+  [[nodiscard]] Result<std::optional<Item>> next();
+  // Number of the item next() returned, from 1; pieces of one item have the same.
+  [[nodiscard]] std::size_t number() const { return number_; }
+  // True when an item can be returned without reading more.
+  [[nodiscard]] bool buffered() const {
+    return buffer_.find(delimiter_, position_) != std::string::npos;
+  }
+  [[nodiscard]] const LeftOut& left_out() const { return left_out_; }
+
+ private:
+  [[nodiscard]] Result<std::optional<Item>> cut();
+  // Skips a run of NUL bytes; false if its end has not been read yet.
+  bool skip_nul_run();
+  // Returns the next `bytes` bytes as an item.
+  [[nodiscard]] Item take(std::size_t bytes);
+  [[nodiscard]] Result<void> read_more();
+
+  Source source_;
+  const char delimiter_;
+  const std::size_t bytes_max_;
+  const bool strict_;
+  const bool skips_blank_;
+  const bool skips_nul_;
+  const bool is_raw_;
+  std::string buffer_;
+  // Where the next item begins.
+  std::size_t position_ = 0;
+  // No delimiter and no run of NUL bytes begins between position_ and here.
+  std::size_t searched_ = 0;
+  // Delimiters before position_.
+  std::size_t ended_items_ = 0;
+  std::size_t number_ = 0;
+  bool ended_ = false;
+  bool in_nul_run_ = false;
+  LeftOut left_out_;
+};
+
+}  // namespace lignum::ingest

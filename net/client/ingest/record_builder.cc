@@ -1,0 +1,169 @@
+#include "net/client/ingest/record_builder.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <expected>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_parser.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/record_batch.h"
+#include "storage/parse/container_line.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::ingest {
+
+namespace {
+
+// Upper bounds of what the encoding adds: to a record for its numbers and its level, and to a field
+// for its lengths.
+constexpr std::size_t kFrameBytes = 64;
+constexpr std::size_t kFieldFrameBytes = 10;
+// Fields that mark a part.
+constexpr std::size_t kMarks = 4;
+constexpr std::size_t kMarkBytes = 256;
+// A part holds at least this much of the value; otherwise the record is stored as text.
+constexpr std::size_t kValueBytesMin = kRecordBytesMax / 4;
+
+std::size_t bytes_beside_value(const Record& record) {
+  std::size_t bytes = kFrameBytes + (record.key ? record.key->size() : 0);
+  for (const Field& field : record.fields) {
+    bytes += kFieldFrameBytes + field.name.size() + field.value.size();
+  }
+  return bytes;
+}
+
+bool fits(const Record& record) {
+  return bytes_beside_value(record) + record.value.size() <= kRecordBytesMax;
+}
+
+}  // namespace
+
+Result<void> RecordParts::check(const Record& record) {
+  // The level takes one more.
+  constexpr std::size_t kFieldsMax = kRecordHeadersMax - kMarks - 1;
+  if (record.fields.size() > kFieldsMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{} fields are more than {}", record.fields.size(), kFieldsMax));
+  }
+  if (!fits(record) && bytes_beside_value(record) + kMarkBytes + kValueBytesMin > kRecordBytesMax) {
+    return fail(Errc::kTooLarge,
+                fmt::format("{} bytes of key and fields are too many", bytes_beside_value(record)));
+  }
+  return {};
+}
+
+std::vector<Record> RecordParts::cut(Record record, Options options) {
+  std::vector<Record> parts;
+  if (parts_ == 0 && !options.continues && fits(record)) {
+    parts.push_back(std::move(record));
+    return parts;
+  }
+  if (parts_ == 0) ++records_;
+  const std::size_t beside = bytes_beside_value(record) + kMarkBytes;
+  CHECK(beside < kRecordBytesMax);
+  const std::size_t room = kRecordBytesMax - beside;
+  const std::vector<std::byte> value = std::exchange(record.value, {});
+  std::span<const std::byte> left = value;
+  do {
+    const std::string_view text(reinterpret_cast<const char*>(left.data()), left.size());
+    const std::size_t bytes = utf8_boundary(text, room);
+    const bool last = bytes == left.size() && !options.continues;
+    Record part = record;
+    part.value.assign(left.begin(), left.begin() + static_cast<std::ptrdiff_t>(bytes));
+    part.fields.push_back({.name = "partial_message", .value = "true"});
+    part.fields.push_back({.name = "partial_id", .value = fmt::format("{}-{}", name_, records_)});
+    part.fields.push_back({.name = "partial_ordinal", .value = std::to_string(++parts_)});
+    part.fields.push_back({.name = "partial_last", .value = last ? "true" : "false"});
+    parts.push_back(std::move(part));
+    left = left.subspan(bytes);
+  } while (!left.empty());
+  if (!options.continues) parts_ = 0;
+  return parts;
+}
+
+RecordIntake::RecordIntake(const InputOptions& options, std::string name)
+    : options_(options), text_options_(options), parts_(std::move(name)) {
+  if (options.format == InputFormat::kJson) text_options_.format = InputFormat::kLines;
+}
+
+void RecordIntake::add_container(const storage::ContainerMark& mark, Record& record) const {
+  constexpr TimeUs kUsPerMs = 1000;
+  // The text often has the time of another zone.
+  if (!options_.time_field || !record.time) record.time = mark.time / kUsPerMs;
+  const auto add = [&](std::string_view name, std::string_view value) {
+    if (std::ranges::find(options_.fields, name, &Field::name) != options_.fields.end()) return;
+    record.fields.push_back({.name = std::string(name), .value = std::string(value)});
+  };
+  add("stream", mark.from_stderr ? "stderr" : "stdout");
+  if (!mark.attributes.empty()) add("attrs", mark.attributes);
+}
+
+Result<ParsedRecord> RecordIntake::parse(const Item& item) const {
+  const bool is_text = item.container && !item.text.starts_with('{');
+  TRY_ASSIGN(parsed, parse_record(item.text, is_text ? text_options_ : options_));
+  if (item.container) add_container(*item.container, parsed.record);
+  return parsed;
+}
+
+Result<ParsedRecord> RecordIntake::parse_fitting(const Item& item) const {
+  const bool plain = options_.format != InputFormat::kJson && !options_.syslog;
+  if (!plain && (item.continues || in_pieces_)) {
+    return fail(Errc::kTooLarge,
+                fmt::format("it is longer than {} bytes", ItemReader::kItemBytesMax));
+  }
+  TRY_ASSIGN(parsed, parse(item));
+  TRY(RecordParts::check(parsed.record));
+  return parsed;
+}
+
+void RecordIntake::complete(Record& record, const LineAge& age) {
+  if (in_pieces_) {
+    record.level = level_;
+    record.time = time_;
+  }
+  if (!record.time && options_.from_file) {
+    if (!age.is_new || age.follows) record.time = time_;
+    if (!record.time && !age.is_new) record.time = age.latest;
+  }
+  level_ = record.level;
+  time_ = record.time;
+}
+
+Result<RecordIntake::Taken> RecordIntake::take(const Item& item) {
+  Taken taken;
+  Record record;
+  if (is_strict(options_)) {
+    TRY_ASSIGN(parsed, parse(item));
+    complete(parsed.record, item.age);
+    taken.records.push_back(std::move(parsed.record));
+    return taken;
+  }
+  if (auto parsed = parse_fitting(item)) {
+    record = std::move(parsed->record);
+    taken.oddity = std::move(parsed->oddity);
+    taken.unscaled = std::move(parsed->unscaled);
+  } else {
+    record = unparsed_record(item.text, options_, parsed.error());
+    if (item.container) add_container(*item.container, record);
+    taken.unparsed = std::move(parsed.error());
+  }
+  taken.other_text = !options_.raw && !is_utf8(item.text);
+  complete(record, item.age);
+  taken.records = parts_.cut(std::move(record), {.continues = item.continues});
+  taken.cut = taken.records.size() > 1 || item.continues || in_pieces_;
+  in_pieces_ = item.continues;
+  return taken;
+}
+
+}  // namespace lignum::ingest

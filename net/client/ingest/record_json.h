@@ -1,0 +1,24 @@
+#pragma once
+
+// Converts records to and from JSON objects, for `read -o json` and `append --records`. The schema
+// is in docs/cli.md.
+
+#include <boost/json/object.hpp>
+
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::ingest {
+
+[[nodiscard]] boost::json::object json_record(const ReadRecord& record);
+
+// Sets value, event time, key, level and fields of `record` from an object. If the object has no
+// key or level, `record` keeps its own; fields are added after existing ones. Stream, shard, offset
+// and append time are ignored. kInvalidArgument names the wrong member.
+[[nodiscard]] Result<void> take_json_record(const boost::json::object& object, Record& record);
+
+// Returns the member `shard`. kInvalidArgument if it is missing or not a shard number.
+[[nodiscard]] Result<ShardNumber> shard_of_json_record(const boost::json::object& object);
+
+}  // namespace lignum::ingest

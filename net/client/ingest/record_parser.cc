@@ -1,0 +1,157 @@
+#include "net/client/ingest/record_parser.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/ingest/item_reader.h"
+#include "net/client/ingest/record_json.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+#include "storage/parse/field_mapping.h"
+#include "storage/parse/json_members.h"
+#include "storage/parse/json_record.h"
+#include "storage/parse/level_parser.h"
+#include "storage/parse/line_parser.h"
+
+namespace lignum::ingest {
+
+namespace {
+
+TimeUs wall_time() {
+  const auto time = std::chrono::system_clock::now().time_since_epoch();
+  return std::chrono::duration_cast<std::chrono::microseconds>(time).count();
+}
+
+storage::RoleOptions role_options(const InputOptions& options) {
+  return {.message = options.message_field,
+          .level = options.level_field,
+          .time = options.time_field,
+          .scale = options.scale,
+          .now = wall_time()};
+}
+
+// Rounded down: records have milliseconds.
+TimeMs whole_milliseconds(TimeUs time) {
+  return std::chrono::floor<std::chrono::milliseconds>(std::chrono::microseconds(time)).count();
+}
+
+Error explain(const storage::Doubt& doubt) {
+  constexpr std::size_t kShown = 64;
+  const std::string_view written = std::string_view(doubt.written).substr(0, kShown);
+  std::string text;
+  switch (doubt.kind) {
+    case storage::Doubt::Kind::kLevel:
+      text = fmt::format("{} is not the name of a level", written);
+      break;
+    case storage::Doubt::Kind::kTime:
+      text = fmt::format("{} is not a time", written);
+      break;
+    case storage::Doubt::Kind::kScale:
+      text = fmt::format("{} is another level to each logger; name yours with --levels {}", written,
+                         storage::kScaleNames);
+      break;
+  }
+  return {Errc::kInvalidArgument, text};
+}
+
+Result<ParsedRecord> parse_json(std::string_view item, const InputOptions& options, Record record) {
+  TRY(storage::parse_object(item, {.strict = options.strict}));
+  const std::vector<storage::JsonMember> members = storage::json_members(item);
+  if (options.key_field) {
+    const auto key = std::ranges::find(members, *options.key_field, &storage::JsonMember::name);
+    if (key != members.end()) record.key = to_bytes(key->text());
+  }
+  storage::OutsideRecord read = storage::read_members(members, role_options(options));
+  if (read.doubt && options.strict) return std::unexpected(explain(*read.doubt));
+  record.value = to_bytes(read.message ? std::string_view(*read.message) : item);
+  if (read.level) record.level = read.level;
+  if (read.time) record.time = whole_milliseconds(*read.time);
+  for (storage::OutsideField& field : read.fields) {
+    record.fields.push_back({.name = std::move(field.name), .value = std::move(field.value)});
+  }
+  ParsedRecord parsed{.record = std::move(record), .oddity = std::nullopt};
+  if (read.doubt) {
+    const bool unscaled = read.doubt->kind == storage::Doubt::Kind::kScale;
+    (unscaled ? parsed.unscaled : parsed.oddity) = explain(*read.doubt);
+  }
+  return parsed;
+}
+
+Result<std::string_view> strip_priority(std::string_view item, Record& record) {
+  const std::size_t end = item.find('>');
+  constexpr unsigned kPriorityMax = 191;  // RFC 5424, 6.2.1
+  if (item.starts_with('<') && end != std::string_view::npos) {
+    unsigned priority = 0;
+    const char* const last = item.data() + end;
+    const auto [rest, error] = std::from_chars(item.data() + 1, last, priority);
+    if (error == std::errc{} && rest == last && priority <= kPriorityMax) {
+      record.level = level_from_syslog(static_cast<std::uint8_t>(priority % 8));
+      record.fields.push_back({.name = "facility", .value = std::to_string(priority / 8)});
+      return item.substr(end + 1);
+    }
+  }
+  return fail(Errc::kInvalidArgument, "no syslog priority <0>..<191> at its start");
+}
+
+void take_facts(std::string_view line, const InputOptions& options, Record& record) {
+  if (options.raw) return;
+  const storage::LineFacts facts = storage::read_line(line, role_options(options));
+  if (facts.level) record.level = facts.level;
+  if (facts.time) record.time = whole_milliseconds(*facts.time);
+}
+
+// Key, level and fields that every record gets.
+Record common_record(const InputOptions& options) {
+  Record record;
+  record.level = options.level;
+  record.fields = options.fields;
+  if (options.key) record.key = to_bytes(*options.key);
+  return record;
+}
+
+}  // namespace
+
+Result<ParsedRecord> parse_record(std::string_view item, const InputOptions& options) {
+  Record record = common_record(options);
+  if (options.format == InputFormat::kJson) return parse_json(item, options, std::move(record));
+  if (options.format == InputFormat::kRecords) {
+    TRY_ASSIGN(object, storage::parse_object(item, {.strict = true}));
+    TRY(take_json_record(object, record));
+    if (options.keep_shards) {
+      TRY_ASSIGN(shard, shard_of_json_record(object));
+      record.shard = shard;
+    }
+    return ParsedRecord{.record = std::move(record), .oddity = std::nullopt};
+  }
+  take_facts(item, options, record);
+  if (options.syslog) {
+    TRY_ASSIGN(text, strip_priority(item, record));
+    item = text;
+  }
+  record.value = to_bytes(item);
+  return ParsedRecord{.record = std::move(record), .oddity = std::nullopt};
+}
+
+Record unparsed_record(std::string_view item, const InputOptions& options, const Error& why) {
+  Record record = common_record(options);
+  take_facts(item, options, record);
+  record.value = to_bytes(item);
+  record.fields.push_back({.name = std::string(kParseErrorField), .value = why.message()});
+  return record;
+}
+
+}  // namespace lignum::ingest

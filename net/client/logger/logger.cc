@@ -1,0 +1,206 @@
+#include "net/client/logger/logger.h"
+
+#include <unistd.h>
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <source_location>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/logger/log_field.h"
+#include "net/client/logger/log_queue.h"
+#include "net/client/logger/record_buffer.h"
+#include "net/client/logger/sinks.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+
+namespace lignum {
+
+namespace {
+
+using std::chrono::milliseconds;
+
+// Beyond buffer_bytes_max, so that the client takes whatever the queue has taken.
+constexpr std::size_t kSpareBytes = std::size_t{4} << 20;
+// The record waits for as long as the program lives.
+constexpr std::chrono::hours kForEver{24 * 365 * 100};
+// How long a request for the stream may hold up the end of the program.
+constexpr milliseconds kRequestTimeout{1000};
+
+TimeMs in_milliseconds(std::chrono::system_clock::time_point time) {
+  return std::chrono::duration_cast<milliseconds>(time.time_since_epoch()).count();
+}
+
+void tell_on_stderr(const std::string& sentence) {
+  static_cast<void>(net::write_some(STDERR_FILENO, "lignum: " + sentence + "\n", milliseconds(0)));
+}
+
+Result<std::unique_ptr<Client>> make_client(const LoggerOptions& options) {
+  ClientOptions client;
+  client.endpoints = options.endpoints;
+  client.login = options.login;
+  client.name = "lignum::Logger";
+  client.connect_later = true;
+  client.append_deadline = kForEver;
+  client.request_timeout = kRequestTimeout;
+  client.wait_while_halted = true;
+  client.buffer_bytes_max = options.buffer_bytes_max + kSpareBytes;
+  return Client::connect(std::move(client));
+}
+
+// "cart.cc:42".
+std::string place_of(const std::source_location& source) {
+  const std::string_view path = source.file_name();
+  return std::string(path.substr(path.rfind('/') + 1)) + ":" + std::to_string(source.line());
+}
+
+}  // namespace
+
+// What all copies of a logger share.
+class Logger::Core {
+ public:
+  explicit Core(LoggerOptions options) : level(options.level), options_(std::move(options)) {
+    if (!options_.on_trouble) options_.on_trouble = tell_on_stderr;
+    if (!options_.stream.empty()) open_stream();
+    if (options_.to_stderr || options_.stream.empty()) {
+      stderr_.emplace(
+          net::StderrOutput::Options{.fd = STDERR_FILENO,
+                                     .format = options_.to_stderr.value_or(LogFormat::kShort),
+                                     .buffer_bytes_max = options_.buffer_bytes_max});
+      queues_.push_back(&stderr_->queue());
+    }
+  }
+  ~Core() { static_cast<void>(flush(options_.flush_timeout)); }
+  Core(const Core&) = delete;
+  Core& operator=(const Core&) = delete;
+
+  void write(const net::LogParts& parts) {
+    net::PackBuffer packed;
+    net::pack(parts, packed);
+    const bool last = parts.level >= Level::kFatal;
+    for (net::LogQueue* queue : queues_) {
+      queue->push({packed.data(), packed.size()},
+                  last ? options_.flush_timeout : options_.wait_for_room);
+    }
+    if (last) static_cast<void>(flush(options_.flush_timeout));
+  }
+
+  bool flush(milliseconds patience) {
+    const auto until = net::LogQueue::Clock::now() + patience;
+    bool whole = true;
+    for (net::LogQueue* queue : queues_) whole = queue->flush(until) && whole;
+    return whole;
+  }
+
+  [[nodiscard]] std::uint64_t dropped() {
+    std::uint64_t count = 0;
+    for (net::LogQueue* queue : queues_) count += queue->counts().dropped;
+    return count;
+  }
+
+  [[nodiscard]] const LoggerOptions& options() const { return options_; }
+  // A child of fork() has only the thread that called it, and none that could be waited for.
+  [[nodiscard]] bool in_own_process() const { return ::getpid() == process_; }
+
+  std::atomic<Level> level;
+
+ private:
+  void open_stream() {
+    auto client = make_client(options_);
+    if (!client) {
+      options_.on_trouble("nothing is logged to stream '" + options_.stream +
+                          "': " + client.error().message());
+      return;
+    }
+    stream_.emplace(std::move(*client),
+                    net::StreamOutput::Options{.stream = options_.stream,
+                                               .new_stream = options_.new_stream,
+                                               .buffer_bytes_max = options_.buffer_bytes_max,
+                                               .tell = options_.on_trouble});
+    queues_.push_back(&stream_->queue());
+  }
+
+  LoggerOptions options_;
+  const pid_t process_ = ::getpid();
+  std::optional<net::StreamOutput> stream_;
+  std::optional<net::StderrOutput> stderr_;
+  std::vector<net::LogQueue*> queues_;
+};
+
+struct Logger::Bound {
+  // Owns the names and texts that `fields` refers to.
+  std::deque<std::string> texts;
+  std::vector<LogField> fields;
+
+  void add(const LogField& field) {
+    const auto* text = std::get_if<std::string_view>(&field.value.held());
+    const LogValue value = text == nullptr ? field.value : LogValue(keep(*text));
+    fields.push_back({.name = keep(field.name), .value = value});
+  }
+  std::string_view keep(std::string_view text) { return texts.emplace_back(text); }
+};
+
+Logger::Logger(LoggerOptions options)
+    : core_(new Core(std::move(options)),
+            [](Core* core) {
+              if (core->in_own_process()) delete core;
+            }),
+      level_(&core_->level) {}
+
+void Logger::add(Level level, std::string_view text, LogFields fields, const Source& source) const {
+  const TimeMs now = in_milliseconds(std::chrono::system_clock::now());
+  net::LogParts parts{.time = now,
+                      .level = level,
+                      .text = text,
+                      .bound = bound_ ? LogFields(bound_->fields).all() : LogFields().all(),
+                      .fields = fields.all()};
+  if (!core_->options().source) {
+    core_->write(parts);
+    return;
+  }
+  const std::string place = place_of(source);
+  std::vector<LogField> more(fields.all().begin(), fields.all().end());
+  more.push_back({.name = "source", .value = place});
+  parts.fields = more;
+  core_->write(parts);
+}
+
+void Logger::write(const LogMessage& message) const {
+  core_->write({.time = in_milliseconds(message.time),
+                .level = message.level,
+                .text = message.text,
+                .bound = bound_ ? LogFields(bound_->fields).all() : LogFields().all(),
+                .fields = message.fields.all()});
+}
+
+Logger Logger::with(LogFields fields) const {
+  auto bound = std::make_shared<Bound>();
+  if (bound_) {
+    for (const LogField& field : bound_->fields) bound->add(field);
+  }
+  for (const LogField& field : fields.all()) bound->add(field);
+  Logger logger(*this);
+  logger.bound_ = std::move(bound);
+  return logger;
+}
+
+bool Logger::flush() const { return flush(core_->options().flush_timeout); }
+
+bool Logger::flush(milliseconds patience) const { return core_->flush(patience); }
+
+std::uint64_t Logger::dropped() const { return core_->dropped(); }
+
+}  // namespace lignum

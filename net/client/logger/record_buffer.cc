@@ -1,0 +1,174 @@
+#include "net/client/logger/record_buffer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <string_view>
+#include <type_traits>
+#include <variant>
+
+#include "net/client/logger/log_field.h"
+#include "raft/base/check.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::net {
+
+namespace {
+
+// What follows: the message, which ends the record, or a field.
+enum class Part : std::uint8_t { kMessage, kText, kBare };
+
+// Room for the lengths that the encoding of a batch adds, for the level and for "cut_bytes".
+constexpr std::size_t kFrameBytes = std::size_t{16} << 10;
+constexpr std::size_t kTextBytesMax = kRecordBytesMax - kFrameBytes;
+// The fields leave the other half to the message.
+constexpr std::size_t kFieldBytesMax = kTextBytesMax / 2;
+constexpr std::size_t kFieldsMax = kRecordHeadersMax - 2;
+constexpr std::string_view kCutField = "cut_bytes";
+
+// Where to write the next `bytes` bytes.
+char* extend(PackBuffer& out, std::size_t bytes) {
+  const std::size_t size = out.size();
+  out.resize(size + bytes);
+  return out.data() + size;
+}
+
+template <class T>
+char* put(T value, char* at) {
+  std::memcpy(at, &value, sizeof(T));
+  return at + sizeof(T);
+}
+
+std::size_t text_bytes(std::string_view text) { return sizeof(std::uint32_t) + text.size(); }
+
+char* put_text(std::string_view text, char* at) {
+  at = put(static_cast<std::uint32_t>(text.size()), at);
+  // An empty view may have no data.
+  if (!text.empty()) std::memcpy(at, text.data(), text.size());
+  return at + text.size();
+}
+
+template <class T>
+T take(std::string_view& packed) {
+  CHECK(packed.size() >= sizeof(T));
+  T value;
+  std::memcpy(&value, packed.data(), sizeof(T));
+  packed.remove_prefix(sizeof(T));
+  return value;
+}
+
+std::string_view take_text(std::string_view& packed) {
+  const auto size = take<std::uint32_t>(packed);
+  CHECK(packed.size() >= size);
+  const std::string_view text = packed.substr(0, size);
+  packed.remove_prefix(size);
+  return text;
+}
+
+// At most `bytes_max` bytes, without half a UTF-8 character at the end.
+std::string_view cut_text(std::string_view text, std::size_t bytes_max) {
+  if (text.size() <= bytes_max) return text;
+  constexpr std::size_t kContinuationsMax = 3;
+  for (std::size_t back = 0; back <= std::min(bytes_max, kContinuationsMax); ++back) {
+    const auto byte = static_cast<unsigned char>(text[bytes_max - back]);
+    if ((byte & 0xC0U) != 0x80U) return text.substr(0, bytes_max - back);
+  }
+  return text.substr(0, bytes_max);
+}
+
+class Packer {
+ public:
+  explicit Packer(PackBuffer& out) : out_(out) {}
+
+  void field(const LogField& field) {
+    const std::string_view name = field.name == kLevelHeader ? "level_" : field.name;
+    std::visit([&](const auto& value) { add(name, value); }, field.value.held());
+  }
+
+  void message(std::string_view text) {
+    const std::string_view kept = cut_text(text, kTextBytesMax - bytes_);
+    cut_ += text.size() - kept.size();
+    if (cut_ > 0) put_field(Part::kBare, kCutField, number(cut_));
+    char* const at = extend(out_, sizeof(Part) + text_bytes(kept));
+    put_text(kept, put(Part::kMessage, at));
+  }
+
+ private:
+  void add(std::string_view name, std::string_view value) { limited(Part::kText, name, value); }
+  void add(std::string_view name, char value) { limited(Part::kText, name, {&value, 1}); }
+  void add(std::string_view name, bool value) {
+    limited(Part::kBare, name, value ? "true" : "false");
+  }
+  void add(std::string_view name, double value) {
+    // JSON has no such numbers.
+    limited(std::isfinite(value) ? Part::kBare : Part::kText, name, number(value));
+  }
+  template <class Integer>
+  void add(std::string_view name, Integer value) {
+    limited(Part::kBare, name, number(value));
+  }
+
+  template <class T>
+  std::string_view number(T value) {
+    const auto end = std::to_chars(digits_.data(), digits_.data() + digits_.size(), value).ptr;
+    return {digits_.data(), static_cast<std::size_t>(end - digits_.data())};
+  }
+
+  void limited(Part part, std::string_view name, std::string_view value) {
+    const std::size_t room = kFieldBytesMax - bytes_;
+    if (fields_ == kFieldsMax || name.size() >= room) {
+      cut_ += name.size() + value.size();
+      return;
+    }
+    const std::string_view kept = cut_text(value, room - name.size());
+    cut_ += value.size() - kept.size();
+    bytes_ += name.size() + kept.size();
+    ++fields_;
+    put_field(part, name, kept);
+  }
+
+  void put_field(Part part, std::string_view name, std::string_view value) {
+    char* const at = extend(out_, sizeof(Part) + text_bytes(name) + text_bytes(value));
+    put_text(value, put_text(name, put(part, at)));
+  }
+
+  PackBuffer& out_;
+  // The longest double has 24 characters.
+  std::array<char, 32> digits_{};
+  std::size_t bytes_ = 0;
+  std::size_t fields_ = 0;
+  std::size_t cut_ = 0;
+};
+
+}  // namespace
+
+void pack(const LogParts& parts, PackBuffer& out) {
+  put(parts.level, put(parts.time, extend(out, sizeof(TimeMs) + sizeof(Level))));
+  Packer packer(out);
+  for (const LogField& field : parts.bound) packer.field(field);
+  for (const LogField& field : parts.fields) packer.field(field);
+  packer.message(parts.text);
+}
+
+void unpack(std::string_view packed, UnpackedRecord& out) {
+  out.time = take<TimeMs>(packed);
+  out.level = take<Level>(packed);
+  out.fields.clear();
+  out.bare.clear();
+  for (auto part = take<Part>(packed); part != Part::kMessage; part = take<Part>(packed)) {
+    const std::string_view name = take_text(packed);
+    out.fields.push_back({.name = name, .value = take_text(packed)});
+    out.bare.push_back(part == Part::kBare);
+  }
+  out.text = take_text(packed);
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,116 @@
+#pragma once
+
+// The two places where a logger's records go: stderr and a stream. Each has a queue and a thread.
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <thread>
+
+#include "net/client/client.h"
+#include "net/client/logger/log_queue.h"
+#include "net/client/logger/logger.h"
+#include "net/client/logger/record_buffer.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+
+namespace lignum::net {
+
+// Writes to a descriptor in pieces that a pipe takes whole, and gives up if nobody reads it for
+// `patience`. Returns what is left. A descriptor that is closed or broken takes everything.
+std::string_view write_some(int fd, std::string_view text, std::chrono::milliseconds patience);
+
+// Prints a logger's records. If nobody reads them (a stopped terminal, a log collector that hangs),
+// they wait in the queue.
+//
+// Owned by the logger. Has one thread. The destructor drops what is not printed; flush the queue
+// first.
+class StderrOutput {
+ public:
+  struct Options {
+    // Borrowed.
+    int fd;
+    LogFormat format = LogFormat::kShort;
+    std::size_t buffer_bytes_max = 0;
+  };
+  explicit StderrOutput(const Options& options);
+  ~StderrOutput();
+  StderrOutput(const StderrOutput&) = delete;
+  StderrOutput& operator=(const StderrOutput&) = delete;
+
+  [[nodiscard]] LogQueue& queue() { return queue_; }
+
+ private:
+  void run();
+  void print_all(std::string_view chunk);
+  // Blocks until everything is written or the queue is closed.
+  void write(std::string_view text);
+
+  const Options options_;
+  LogQueue queue_;
+  std::thread thread_;
+};
+
+// Appends a logger's records to a stream, in their order, and creates the stream if it does not
+// exist. While no node replies, records wait in the queue and in the client, which together hold no
+// more than the queue's limit.
+//
+// Owned by the logger. Has one thread, besides the client's. The destructor drops what is not
+// stored; flush the queue first.
+class StreamOutput final : private AppendListener {
+ public:
+  struct Options {
+    std::string stream;
+    StreamOptions new_stream;
+    std::size_t buffer_bytes_max = 0;
+    // Called with one sentence when an outage has lasted a while, at its end, and if records are
+    // lost at the end of the logger.
+    std::function<void(const std::string&)> tell;
+  };
+  // `client` must have a long append_deadline, and at least buffer_bytes_max of buffer.
+  StreamOutput(std::unique_ptr<Client> client, Options options);
+  ~StreamOutput() override;
+  StreamOutput(const StreamOutput&) = delete;
+  StreamOutput& operator=(const StreamOutput&) = delete;
+
+  [[nodiscard]] LogQueue& queue() { return queue_; }
+
+ private:
+  using Clock = LogQueue::Clock;
+
+  void run();
+  // Finds or creates the stream. Blocks for at most the client's request_timeout.
+  [[nodiscard]] bool open_stream();
+  void append_all();
+  void append(std::string_view packed);
+  void look();
+  [[nodiscard]] std::optional<Error> trouble();
+  void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override;
+
+  const Options options_;
+  LogQueue queue_;
+  std::unique_ptr<Client> client_;
+
+  // Used by the thread only.
+  bool open_ = false;
+  UnpackedRecord record_;
+  std::uint64_t settled_ = 0;
+  Clock::time_point quiet_since_ = Clock::now();
+  bool told_ = false;
+
+  Mutex mutex_;
+  // Why the last records failed, or the stream could not be opened.
+  std::optional<Error> error_ GUARDED_BY(mutex_);
+  // Records have failed: the stream may be gone.
+  std::atomic<bool> failed_ = false;
+  std::thread thread_;
+};
+
+}  // namespace lignum::net

@@ -1,0 +1,200 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/producer/producer_batch.h"
+#include "net/client/producer/producer_shard.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+#include "storage/format/record.h"
+
+namespace lignum::net {
+
+// The appending part of the client. It chooses the shard of each record, encodes the record into
+// that shard's open batch in the caller's thread, and runs one session for each shard
+// (ProducerShard).
+//
+// Owned by ClientShell, which calls it from any thread under one lock. It does no input or output.
+// It never runs callbacks: the owner takes the outcomes and reports them without the lock.
+// Options::buffer_bytes_max limits the records without an outcome.
+//
+// The owner calls turn() and then take_output() when wants_turn() is true after an append, after
+// every reply, and at next_wakeup(). One turn serves any number of appends, so a burst needs only
+// one lock and one wake-up.
+class Producer {
+ public:
+  struct Options {
+    ProducerSettings settings;
+    std::size_t buffer_bytes_max = std::size_t{64} << 20;
+    std::uint64_t seed = 0;
+  };
+
+  // The current time: `moment` for deadlines, `wall` for records without a time.
+  struct Now {
+    Moment moment = 0;
+    TimeMs wall = 0;
+  };
+
+  struct Output {
+    // Names to resolve. The owner answers each with on_stream() or on_stream_failed().
+    std::vector<std::string> resolve;
+    // Request a producer id. The owner answers with on_identity() or on_identity_failed().
+    bool init_producer = false;
+    std::vector<SendBatch> sends;
+    std::vector<AppendOutcome> outcomes;
+  };
+
+  // Largest number of streams that one client appends to. Appends to further streams fail with
+  // kOverloaded.
+  static constexpr std::size_t kStreamsMax = 65536;
+  // Counted for each record in addition to its bytes.
+  static constexpr std::size_t kRecordOverhead = 64;
+
+  explicit Producer(Options options);
+
+  // Accepts one record, which then has exactly one outcome. On an error it was not accepted:
+  // kOverloaded (the buffer is full), kTooLarge or kInvalidArgument.
+  [[nodiscard]] Result<void> append(std::string_view stream, const BorrowedRecord& record,
+                                    AppendWaiter waiter, Now now);
+  // Appends the records only if `expected` is the shard's next offset. `waiter` gets the single
+  // outcome. The stream must have been resolved: otherwise kNotFound, or kOverloaded if there are
+  // too many streams.
+  [[nodiscard]] Result<void> append_expecting(std::string_view stream, ShardNumber shard,
+                                              Offset expected, const std::vector<Record>& records,
+                                              AppendWaiter waiter, Now now);
+  // Lets every open batch be sent now.
+  void flush();
+
+  // ---- Events.
+  void on_stream(const wire::StreamInfo& stream, Now now);
+  // Another part of the client has looked up this stream. Ignored if nothing is appended to it.
+  void on_stream_changed(const wire::StreamInfo& stream, Now now);
+  // kNotFound: the stream does not exist, and its records fail with this error. kTimeout: the name
+  // is resolved again for records whose deadline has not passed.
+  void on_stream_failed(std::string_view name, const Error& error);
+  void on_identity(ProducerId id, std::int16_t epoch);
+  void on_identity_failed(Moment now);
+  // A request for a stream or a producer id failed and is repeated. Records that expire while they
+  // wait for it report this error as the cause.
+  void on_setup_retry(const Error& error) { setup_trouble_ = error; }
+  void on_reply(ShardKey shard, std::uint64_t attempt, const CallResult& result, Moment now);
+
+  void turn(Moment now);
+  [[nodiscard]] Output take_output();
+  [[nodiscard]] Moment next_wakeup() const { return next_wakeup_; }
+  // True if turn() has something to do now.
+  [[nodiscard]] bool wants_turn() const { return wants_turn_; }
+
+  // Ends all records: with kCancelled, or with kUnknownOutcome if they may have been appended.
+  void stop();
+
+  // The error of the last attempt of a batch without an outcome.
+  [[nodiscard]] std::optional<Error> trouble() const;
+  [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
+  [[nodiscard]] bool idle() const { return buffered_bytes_ == 0; }
+
+ private:
+  // Target and condition of a conditional append.
+  struct Condition {
+    ShardNumber shard;
+    Offset expected;
+  };
+  // A record that waits until its stream or the first producer id is known. Also a conditional
+  // append that was made after such a record and must not overtake it.
+  struct Staged {
+    std::vector<Record> records;
+    std::optional<Condition> condition;
+    AppendWaiter waiter;
+    std::size_t bytes;
+    Moment deadline;
+  };
+  struct Stream {
+    std::string name;
+    bool resolving = false;
+    StreamId id;
+    // Empty until the stream is known.
+    std::vector<ProducerShard*> shards;
+    std::vector<Staged> staged;
+    // flush() was called while records were staged, so they must not linger.
+    bool flush_staged = false;
+  };
+  struct NameHash {
+    using is_transparent = void;
+    std::size_t operator()(std::string_view name) const {
+      return std::hash<std::string_view>{}(name);
+    }
+  };
+
+  // Returns null if there are too many streams.
+  [[nodiscard]] Stream* stream_of(std::string_view name);
+  // Removes an unknown stream if no record waits for it.
+  void forget_unused(const Stream& stream);
+  void want_stream(Stream& stream);
+  [[nodiscard]] Result<void> check_room(std::size_t bytes) const;
+  [[nodiscard]] bool direct(const Stream& stream) const;
+  [[nodiscard]] Result<void> add(Stream& stream, const BorrowedRecord& record, AppendWaiter waiter,
+                                 std::size_t bytes, Now now);
+  [[nodiscard]] Result<void> stage(Stream& stream, const BorrowedRecord& record,
+                                   AppendWaiter waiter, std::size_t bytes, Now now);
+  void unstage(Stream& stream, Now now);
+  // Passes staged records to their shard. Fails as append() and append_expecting().
+  [[nodiscard]] Result<void> release(const Stream& stream, Staged& staged, Now now);
+  [[nodiscard]] Result<void> add_expecting(const Stream& stream, const Condition& condition,
+                                           const std::vector<Record>& records, AppendWaiter waiter,
+                                           Now now);
+  void fail_staged(Stream& stream, const Error& error);
+  void expire_staged(Moment now);
+  void drop_shards(Stream& stream, const Error& error);
+  [[nodiscard]] Result<ProducerShard*> shard_for(const Stream& stream,
+                                                 const BorrowedRecord& record) const;
+  // Converts the record for the batch builder. The result points into `record` and headers_.
+  [[nodiscard]] RecordInput input_of(const BorrowedRecord& record, TimeMs wall);
+  [[nodiscard]] static std::size_t bytes_of(const BorrowedRecord& record);
+  void activate(ProducerShard& shard);
+  void fail_now(AppendWaiter waiter, std::size_t bytes, const Error& error);
+  void want_identity(Moment now);
+  void settle();
+
+  Options options_;
+  SpareBuilders spares_;
+  std::uint64_t seed_;
+  std::unordered_map<std::string, std::unique_ptr<Stream>, NameHash, std::equal_to<>> streams_;
+  // The stream of the last append. Most appends go to the same stream as the one before.
+  Stream* last_stream_ = nullptr;
+  std::vector<Stream*> staging_;
+  std::unordered_map<ShardKey, std::unique_ptr<ProducerShard>> shards_;
+  std::vector<ProducerShard*> active_;
+  // The first producer id. For the client's whole life it selects the shard of records without a
+  // key.
+  std::optional<ProducerId> first_id_;
+  std::optional<ProducerIdentity> identity_;
+  std::uint64_t next_generation_ = 1;
+  bool identity_requested_ = false;
+  // From on_setup_retry(), until no record waits for such a request.
+  std::optional<Error> setup_trouble_;
+  std::optional<Moment> identity_retry_at_;
+  Backoff identity_backoff_;
+  std::size_t buffered_bytes_ = 0;
+  bool wants_turn_ = false;
+  bool stopped_ = false;
+  Moment next_wakeup_ = kMomentMax;
+  ProducerOutput output_;
+  std::vector<std::string> resolve_;
+  bool init_producer_ = false;
+  std::vector<HeaderView> headers_;
+};
+
+}  // namespace lignum::net

@@ -1,0 +1,190 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/producer/producer_batch.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/compression.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::net {
+
+// Settings that all shards of a producer share.
+struct ProducerSettings {
+  std::size_t batch_bytes = std::size_t{256} << 10;
+  Moment linger = 0;
+  Moment append_deadline = 30 * kSecond;
+  // Timeout of one attempt. The batch is then sent again.
+  Moment attempt_timeout = 10 * kSecond;
+  Codec codec = Codec::kNone;
+  BatchLimits limits;
+  Backoff::Options backoff;
+  // ClientOptions::stop_at_failure.
+  bool stop_at_failure = false;
+  // ClientOptions::stop_at_lost_session.
+  bool stop_at_lost_session = false;
+  // ClientOptions::wait_while_halted.
+  bool wait_while_halted = false;
+};
+
+// A producer id that the cluster allocated. `generation` numbers the ids that this client received.
+// Each shard continues with its own epochs from `epoch`.
+struct ProducerIdentity {
+  ProducerId id;
+  std::int16_t epoch = 0;
+  std::uint64_t generation = 0;
+};
+
+// A request to send a batch.
+struct SendBatch {
+  std::uint64_t attempt;
+  ShardKey shard;
+  std::optional<Offset> expected;
+  Payload batch;
+  Moment deadline;
+};
+struct ProducerOutput {
+  std::vector<SendBatch> sends;
+  std::vector<AppendOutcome> outcomes;
+  std::size_t released_bytes = 0;
+  std::uint64_t next_attempt = 1;
+  // True after any append has failed.
+  bool failed = false;
+};
+
+// One producer's session with one shard. It collects records into batches, stamps them with id,
+// epoch and sequence number, and keeps at most five of them unacknowledged. It repeats each batch
+// unchanged until the batch is acknowledged, finally refused, or too late. Follows KIP-98 and the
+// rules of admission (docs/ARCHITECTURE.md). The outcome is always exact: ok, failed or unknown.
+//
+// Owned by Producer and called under its owner's lock; does no input or output. A record gets a
+// second sequence number or id only if every earlier attempt was certainly refused. So no record is
+// ever in the log twice.
+//
+//     append --> [open] --> closed ... closed --stamp, send--> sent (<= 5) --ack--> outcome
+//                              ^                                 |
+//                              +---- certainly not admitted, ----+
+//                                    and the session is lost
+//
+// Recovery: after a failed attempt nothing is sent until every attempt has ended. After a pause,
+// all unacknowledged batches are sent again in order. So retries keep the order.
+//
+// The session is lost when its sequence has a gap: a batch was refused or expired while later ones
+// were in flight. When everything of the old session has ended, batches that were certainly not
+// admitted are stamped again under the next epoch of the same id. The first batch of the new epoch
+// fences the old one, so delayed batches cannot enter the log later (KIP-360). If the server has
+// forgotten the id and refuses even sequence 0, the session continues under a new id
+// (docs/design/0009-next-epoch.md).
+class ProducerShard {
+ public:
+  // Largest number of batches from the oldest unacknowledged one to the newest one sent.
+  static constexpr std::size_t kUnacknowledgedMax = 5;
+  // With linger 0, an incomplete batch is sent immediately while fewer batches than this are in
+  // flight.
+  static constexpr std::size_t kEagerMax = 2;
+
+  // `settings` and `spares` must outlive the object.
+  ProducerShard(const ProducerSettings& settings, SpareBuilders& spares, ShardKey key,
+                std::uint64_t seed)
+      : settings_(settings), spares_(spares), key_(key), backoff_(settings.backoff, seed) {}
+
+  // Encodes the record into the open batch. After kTooLarge or kInvalidArgument nothing has
+  // changed.
+  [[nodiscard]] Result<void> append(const RecordInput& record, AppendWaiter waiter,
+                                    std::size_t accounted_bytes, Moment now);
+  // Appends the records as a separate batch, which the server refuses unless `expected` is the
+  // shard's next offset. `waiter` gets the single outcome. Later batches wait until this one has
+  // ended.
+  [[nodiscard]] Result<void> append_alone(std::span<const RecordInput> records, Offset expected,
+                                          AppendWaiter waiter, std::size_t accounted_bytes,
+                                          Moment now);
+
+  // Lets the open batch be sent without waiting for linger.
+  void flush();
+
+  // Handles the result of a SendBatch. Returns true if the stream may have been deleted and should
+  // be resolved again.
+  [[nodiscard]] bool on_reply(std::uint64_t attempt, const CallResult& result, Moment now,
+                              ProducerOutput& output);
+
+  // Does everything that is due: ends expired batches, repeats batches, stamps and sends new ones.
+  // `identity` is the newest one.
+  void turn(const std::optional<ProducerIdentity>& identity, Moment now, ProducerOutput& output);
+
+  // Ends all batches with `error`, or with kUnknownOutcome if they may have been admitted.
+  void fail_all(const Error& error, ProducerOutput& output);
+
+  // If batches are waiting for a new producer id: the generation that the new one must exceed.
+  [[nodiscard]] std::optional<std::uint64_t> wants_identity_after() const;
+  // True if a batch can be sent now, so that the owner should call turn().
+  [[nodiscard]] bool ready() const;
+  [[nodiscard]] bool idle() const { return queue_.empty() && sent_.empty(); }
+  // When turn() must be called next without an event; kMomentMax: never.
+  [[nodiscard]] Moment next_wakeup() const;
+  // The error of the last attempt of the oldest batch, if one failed.
+  [[nodiscard]] std::optional<Error> trouble() const;
+  [[nodiscard]] ShardKey key() const { return key_; }
+
+  // Used by the owner: true if this shard is in its list of active shards.
+  bool active = false;
+
+ private:
+  enum class Session : std::uint8_t {
+    kNone,       // no producer id yet
+    kOpen,       // batches can be sent
+    kLost,       // will continue under the next epoch
+    kForgotten,  // will continue under another id
+  };
+
+  ProducerBatch& open_batch(Moment now);
+  [[nodiscard]] bool may_leave(const ProducerBatch& batch, Moment now) const;
+  // Ends the batch if it cannot be built.
+  void stamp_and_send(const ProducerIdentity& identity, Moment now, ProducerOutput& output);
+  void send(ProducerBatch& batch, Moment now, ProducerOutput& output);
+  void expire(Moment now, ProducerOutput& output);
+  // Ends all batches in queue_ with `error`.
+  void fail_queue(const Error& error, ProducerOutput& output);
+  void resend(Moment now, ProducerOutput& output);
+  void adopt(const std::optional<ProducerIdentity>& identity);
+  void lose_session();
+
+  // Handles a refusal of the batch at `position` in sent_.
+  void on_refusal(std::size_t position, const Error& error, Moment now, ProducerOutput& output);
+  void recover(Moment now);
+  [[nodiscard]] bool attempt_open() const;
+  // Ends the batch at `position` with `error`, or with kUnknownOutcome if it may have been
+  // admitted.
+  void end_sent(std::size_t position, const Error& error, ProducerOutput& output);
+  // Returns the batches from `position` on to the queue, because they were not admitted and will
+  // not be under their current numbers. Their numbers are reused only if none of them has an
+  // attempt in flight.
+  void unstamp_from(std::size_t position, std::int32_t next_sequence);
+  static void end(ProducerBatch batch, Result<AppendAck> outcome, ProducerOutput& output);
+
+  const ProducerSettings& settings_;
+  SpareBuilders& spares_;
+  const ShardKey key_;
+  Backoff backoff_;
+  Session session_ = Session::kNone;
+  ProducerIdentity identity_;
+  std::int32_t next_sequence_ = 0;
+  // Batches without a stamp, oldest first. Only the last one may be open.
+  std::deque<ProducerBatch> queue_;
+  // Batches that are stamped and not acknowledged, in the order of their sequence numbers.
+  std::deque<ProducerBatch> sent_;
+  // Set during recovery: nothing is sent before this time.
+  std::optional<Moment> resume_at_;
+};
+
+}  // namespace lignum::net

@@ -1,0 +1,206 @@
+#include "net/client/proto_convert.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client/client.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
+#include "net/proto/counts.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+
+namespace lignum::net {
+
+namespace {
+
+std::string hexadecimal(std::string_view bytes) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string text;
+  for (const char c : bytes) {
+    const auto byte = static_cast<unsigned char>(c);
+    text += kDigits.at(byte >> 4U);
+    text += kDigits.at(byte & 15U);
+  }
+  return text;
+}
+
+Errc code_of(std::uint32_t code) {
+  const bool known = code >= 1 && code <= static_cast<std::uint32_t>(kErrcLast);
+  return known ? static_cast<Errc>(code) : Errc::kInternal;
+}
+
+}  // namespace
+
+Error wrong_answer() { return {Errc::kProtocol, "the answer does not belong to the request"}; }
+
+StreamDescription description_of(const wire::StreamInfo& stream) {
+  StreamDescription description{.id = StreamId(stream.id()),
+                                .name = stream.name(),
+                                .retention = std::nullopt,
+                                .retention_bytes = std::nullopt,
+                                .created = stream.created_us(),
+                                .shards = {},
+                                .unreadable = stream.unreadable()};
+  if (stream.retention_ms() >= 0) {
+    description.retention = std::chrono::milliseconds(stream.retention_ms());
+  }
+  if (stream.retention_bytes() >= 0) {
+    description.retention_bytes = static_cast<std::uint64_t>(stream.retention_bytes());
+  }
+  for (const wire::ConfigEntry& entry : stream.config()) {
+    description.config.emplace(entry.name(), entry.value());
+  }
+  for (const wire::ShardPlacement& placement : stream.shards()) {
+    StreamDescription::Shard shard;
+    shard.number = ShardNumber(placement.shard());
+    shard.group = GroupId(placement.group());
+    description.shards.push_back(shard);
+  }
+  return description;
+}
+
+StreamDescription description_of(const wire::DescribeStreamReply& reply) {
+  StreamDescription description = description_of(reply.stream());
+  for (const wire::ShardStatus& status : reply.shards()) {
+    const auto found = std::ranges::find(description.shards, ShardNumber(status.shard()),
+                                         &StreamDescription::Shard::number);
+    if (found == description.shards.end()) {
+      continue;
+    }
+    found->group = GroupId(status.group());
+    found->elsewhere = status.elsewhere();
+    found->start = Offset(status.start_offset());
+    found->next = Offset(status.next_offset());
+    found->bytes = status.bytes();
+    found->last_append = status.last_append_us();
+    found->producers = status.producers();
+    found->chain = hexadecimal(status.chain());
+    if (status.has_unavailable()) {
+      found->unavailable =
+          Error(code_of(status.unavailable().code()), status.unavailable().message());
+    }
+  }
+  return description;
+}
+
+namespace {
+
+NodePoolStat pool_stat_of(const wire::PoolStatus& pool) {
+  NodePoolStat stat{.name = pool.name(),
+                    .in_bytes = pool.in_bytes(),
+                    .size = pool.size(),
+                    .used = pool.used(),
+                    .waiting = pool.waiting(),
+                    .waits = pool.waits(),
+                    .refusals = pool.refusals()};
+  for (const wire::PoolAccount& account : pool.largest()) {
+    stat.largest.push_back({.name = account.name(), .use = account.use(), .used = account.used()});
+  }
+  return stat;
+}
+
+}  // namespace
+
+NodeStat stat_of(const wire::StatReply& reply) {
+  NodeStat stat;
+  stat.cluster_id = hexadecimal(reply.cluster_id());
+  stat.node = NodeId(reply.node_id());
+  stat.version = reply.version();
+  stat.uptime = std::chrono::milliseconds(reply.uptime_ms());
+  stat.data_directory = reply.data_directory();
+  stat.disk_free_bytes = reply.disk_free_bytes();
+  if (reply.has_clock_ahead_us()) {
+    stat.clock_ahead = std::chrono::microseconds(reply.clock_ahead_us());
+  }
+  stat.disk_full = reply.disk_full();
+  stat.resident_bytes = reply.resident_bytes();
+  stat.cpu = std::chrono::microseconds(reply.cpu_us());
+  stat.connections = reply.connections();
+  stat.connections_without_login = reply.connections_without_login();
+  stat.insecure = reply.insecure();
+  stat.appended_records = reply.appended_records();
+  stat.appended_bytes = reply.appended_bytes();
+  for (const wire::PoolStatus& pool : reply.pools()) {
+    stat.pools.push_back(pool_stat_of(pool));
+  }
+  if (reply.has_certificate()) {
+    const wire::CertificateStatus& certificate = reply.certificate();
+    stat.certificate = {.remaining = std::chrono::milliseconds(certificate.remaining_ms()),
+                        .valid = certificate.valid(),
+                        .trouble = certificate.trouble()};
+  }
+  if (reply.has_backup()) {
+    const wire::BackupStatus& backup = reply.backup();
+    stat.backup = {.to = backup.to(),
+                   .every = std::chrono::milliseconds(backup.every_ms()),
+                   .exists = backup.exists(),
+                   .age = std::chrono::milliseconds(backup.age_ms()),
+                   .missing = backup.missing(),
+                   .trouble = backup.trouble(),
+                   .progress = backup.progress()};
+  }
+  for (const wire::GroupStatus& group : reply.groups()) {
+    NodeGroupStat row;
+    row.group = GroupId(group.group());
+    row.role = group.role();
+    row.term = Term(group.term());
+    row.commit = Index(group.commit());
+    row.applied = Index(group.applied());
+    row.durable = Index(group.durable());
+    row.first = Index(group.log_first());
+    row.last = Index(group.log_last());
+    row.received = Index(group.received());
+    row.log_bytes = group.log_bytes();
+    row.live_bytes = group.live_bytes();
+    row.disk_bytes = group.has_disk_bytes() ? group.disk_bytes() : group.log_bytes();
+    row.finder_bytes = group.finder_bytes();
+    row.waiting_segments = group.waiting_segments();
+    row.segments = group.segments();
+    row.shards = group.shards();
+    for (const std::uint32_t voter : group.voters()) row.voters.emplace_back(voter);
+    for (const std::uint32_t learner : group.learners()) row.learners.emplace_back(learner);
+    row.damage = group.damage();
+    row.trouble = group.trouble();
+    stat.groups.push_back(std::move(row));
+  }
+  return stat;
+}
+
+Result<Counts> counts_of(Bytes message) {
+  wire::Counts decoded;
+  if (!decoded.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
+    return fail(Errc::kProtocol, "the node's counts cannot be decoded");
+  }
+  Counts counts;
+  for (const wire::Counts::Group& group : decoded.groups()) {
+    RecordGroup key{.time = group.time_us()};
+    const std::uint32_t level = group.level();
+    if (level > 0 && level <= static_cast<std::uint32_t>(Level::kFatal4)) {
+      key.level = static_cast<Level>(level);
+    }
+    if (group.has_value()) key.value = group.value();
+    if (group.has_second_value()) key.second_value = group.second_value();
+    if (group.has_numbers()) {
+      const wire::Counts::Numbers& sent = group.numbers();
+      Numbers& numbers = counts.numbers[key];
+      numbers = {.sum = sent.sum(), .least = sent.least(), .most = sent.most(), .rounded = {}};
+      for (int i = 0; i < std::min(sent.rounded_size(), sent.times_size()); ++i) {
+        numbers.rounded[sent.rounded(i)] = sent.times(i);
+        numbers.count += sent.times(i);
+      }
+    }
+    counts.records[std::move(key)] += group.records();
+  }
+  counts.other_fields.insert(decoded.other_fields().begin(), decoded.other_fields().end());
+  return counts;
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,110 @@
+#include "net/client/tail/client_tail.h"
+
+#include <chrono>
+#include <expected>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "net/client/asio_client.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_reader.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+
+namespace lignum::net {
+
+namespace {
+
+// The search for the last records applies the filter to many records at once. That may take long,
+// and the client's thread, which serves all other tails and calls, must not wait for the lock.
+TailReader::Options with_unlocked_filter(TailReader::Options options, Mutex& mutex) {
+  TailOptions& tail = options.tail;
+  if (!tail.filter || tail.start.kind != TailStart::Kind::kLast) return options;
+  tail.filter = [&mutex, filter = std::move(tail.filter)](const ReadRecord& record)
+                    REQUIRES(mutex) {
+                      mutex.unlock();
+                      const bool wanted = filter(record);
+                      mutex.lock();
+                      return wanted;
+                    };
+  return options;
+}
+
+}  // namespace
+
+TailState::TailState(TailReader::Options options)
+    : core(with_unlocked_filter(std::move(options), mutex)) {}
+
+ClientTail::~ClientTail() {
+  {
+    const MutexLock lock(state_->mutex);
+    state_->abandoned = true;
+  }
+  ask_turn_();
+}
+
+void ClientTail::nudge() {
+  if (state_->core.wants_turn() && !state_->turn_asked) {
+    state_->turn_asked = true;
+    ask_turn_();
+  }
+}
+
+Result<void> ClientTail::wait_until_settled(const std::function<Result<void>()>& check) {
+  constexpr std::chrono::milliseconds kCheckEvery{100};
+  while (true) {
+    if (check) TRY(check());
+    const MutexLock lock(state_->mutex);
+    state_->core.scan(ClientShell::moment_now());
+    nudge();
+    if (const std::optional<Error> error = state_->core.error()) return std::unexpected(*error);
+    if (state_->core.settled()) return {};
+    state_->changed.wait_until(state_->mutex, std::chrono::steady_clock::now() + kCheckEvery);
+  }
+}
+
+Result<Tail::Item> ClientTail::next(std::chrono::milliseconds wait) {
+  const auto deadline = std::chrono::steady_clock::now() + wait;
+  const MutexLock lock(state_->mutex);
+  bool in_time = true;
+  while (true) {
+    if (state_->stopped) {
+      return Item(End{});
+    }
+    auto next = state_->core.next();
+    nudge();
+    if (!next) {
+      return std::unexpected(next.error());
+    }
+    std::optional<Item> item = std::move(*next);
+    if (item) {
+      return std::move(*item);
+    }
+    // The filter may have released the lock.
+    if (state_->stopped) continue;
+    if (!in_time) {
+      return Item(Idle{.stalled = state_->core.stalled()});
+    }
+    in_time = state_->changed.wait_until(state_->mutex, deadline);
+  }
+}
+
+std::string ClientTail::cursor() const {
+  const MutexLock lock(state_->mutex);
+  return state_->core.cursor();
+}
+
+std::string ClientTail::short_cursor() const {
+  const MutexLock lock(state_->mutex);
+  return state_->core.short_cursor();
+}
+
+void ClientTail::stop() {
+  const MutexLock lock(state_->mutex);
+  state_->stopped = true;
+  state_->changed.notify_all();
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "net/client/client.h"
+#include "net/client/tail/tail_reader.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/mutex.h"
+
+namespace lignum::net {
+
+// The core of a tail, with the lock for its two threads. The reader's thread calls next(); the
+// client's thread delivers replies and runs the core. Shared by the user's Tail and ClientShell,
+// and either may be destroyed first.
+struct TailState {
+  explicit TailState(TailReader::Options options);
+
+  Mutex mutex;
+  ConditionVariable changed;
+  TailReader core GUARDED_BY(mutex);
+  // A turn was requested and has not started, so the client's thread need not be woken again.
+  bool turn_asked GUARDED_BY(mutex) = false;
+  bool stopped GUARDED_BY(mutex) = false;
+  // The user has destroyed the Tail, so ClientShell must remove it.
+  bool abandoned GUARDED_BY(mutex) = false;
+};
+
+// The Tail that the user holds. Its thread waits for the condition variable in the state and never
+// uses a socket.
+class ClientTail final : public Tail {
+ public:
+  // `ask_turn` wakes the client's thread. It may be called after ClientShell is destroyed and then
+  // does nothing.
+  ClientTail(std::shared_ptr<TailState> state, std::function<void()> ask_turn)
+      : state_(std::move(state)), ask_turn_(std::move(ask_turn)) {}
+  ~ClientTail() override;
+  ClientTail(const ClientTail&) = delete;
+  ClientTail& operator=(const ClientTail&) = delete;
+
+  // Blocks until the tail has found its start position, or has failed to. Calls `check`, if there
+  // is one, at least ten times a second, and fails if it does.
+  [[nodiscard]] Result<void> wait_until_settled(const std::function<Result<void>()>& check);
+
+  Result<Item> next(std::chrono::milliseconds wait) override;
+  [[nodiscard]] std::string cursor() const override;
+  [[nodiscard]] std::string short_cursor() const override;
+  void stop() override;
+
+ private:
+  // Wakes the client's thread if the core needs to run.
+  void nudge() REQUIRES(state_->mutex);
+
+  const std::shared_ptr<TailState> state_;
+  const std::function<void()> ask_turn_;
+};
+
+}  // namespace lignum::net

@@ -1,0 +1,129 @@
+#include "net/client/tail/pattern_tail.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/tail/stream_selector.h"
+#include "net/client/tail/tail_cursor.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/io/sleep.h"
+
+namespace lignum {
+
+namespace {
+
+constexpr std::chrono::seconds kLookForStreamsEvery{1};
+
+}  // namespace
+
+PatternTail::PatternTail(Client& client, std::vector<std::string> names, TailOptions options,
+                         Tell tell)
+    : client_(client),
+      names_(std::move(names)),
+      options_(std::move(options)),
+      tell_(std::move(tell)) {}
+
+Result<std::unique_ptr<PatternTail>> PatternTail::open(Client& client,
+                                                       std::vector<std::string> names,
+                                                       TailOptions options, Tell tell) {
+  std::unique_ptr<PatternTail> tail(
+      new PatternTail(client, std::move(names), std::move(options), std::move(tell)));
+  TRY_ASSIGN(streams, chosen_streams(client, tail->names_));
+  tail->streams_ = std::move(streams);
+  if (tail->streams_.empty()) {
+    tail->tell_("-- no stream matches yet; waiting for one --");
+  } else {
+    TRY(tail->open_tail());
+  }
+  tail->options_.start = {.kind = TailStart::Kind::kEarliest};
+  return tail;
+}
+
+Result<void> PatternTail::open_tail() {
+  options_.streams.clear();
+  for (const auto& [name, id] : streams_) options_.streams.push_back(name);
+  TRY_ASSIGN(opened, client_.tail(options_));
+  tail_ = std::move(opened);
+  return {};
+}
+
+void PatternTail::tell_changes(const ChosenStreams& now) const {
+  for (const auto& [name, id] : streams_) {
+    const auto still = now.find(name);
+    if (still == now.end() || still->second != id) tell_(fmt::format("-- {} was deleted --", name));
+  }
+  for (const auto& [name, id] : now) {
+    const auto before = streams_.find(name);
+    if (before == streams_.end() || before->second != id) {
+      tell_(fmt::format("-- {} was created --", name));
+    }
+  }
+}
+
+Result<bool> PatternTail::look_for_changes() {
+  looked_at_ = std::chrono::steady_clock::now();
+  // Errors of the connection are the tail's to report.
+  const auto epoch = client_.wait_for_change(Epoch(0));
+  if (!epoch || epoch_ == *epoch) return false;
+  auto now = chosen_streams(client_, names_);
+  if (!now && now.error().code() == Errc::kNotFound) return std::unexpected(now.error());
+  if (!now) return false;
+  epoch_ = *epoch;
+  if (*now == streams_) return false;
+  tell_changes(*now);
+  streams_ = std::move(*now);
+  std::string short_form = short_cursor();
+  time_cursor_ = net::is_time_cursor(short_form) ? std::move(short_form) : std::string();
+  options_.start = start_after(cursor(), streams_);
+  tail_.reset();
+  return true;
+}
+
+Result<Tail::Item> PatternTail::next(std::chrono::milliseconds wait) {
+  if (stopped_) return End{};
+  if (std::chrono::steady_clock::now() - looked_at_ >= kLookForStreamsEvery) {
+    TRY(look_for_changes());
+  }
+  if (!tail_) {
+    if (!streams_.empty()) {
+      const auto opened = open_tail();
+      if (opened) return Idle{};
+      if (!opened.error().may_retry() && opened.error().code() != Errc::kNotFound) {
+        return std::unexpected(opened.error());
+      }
+    }
+    pause_for(wait);
+    return Idle{};
+  }
+  auto item = tail_->next(wait);
+  if (item || item.error().code() != Errc::kNotFound) return item;
+  // A stream was deleted.
+  epoch_.reset();
+  TRY_ASSIGN(changed, look_for_changes());
+  if (changed) return Idle{};
+  return item;
+}
+
+std::string PatternTail::cursor() const { return tail_ ? tail_->cursor() : options_.start.cursor; }
+
+std::string PatternTail::short_cursor() const {
+  std::string text = tail_ ? tail_->short_cursor() : options_.start.cursor;
+  // A wide tail that was reopened at offsets returns these until its merge has passed them.
+  return text == options_.start.cursor && !time_cursor_.empty() ? time_cursor_ : text;
+}
+
+void PatternTail::stop() {
+  stopped_ = true;
+  if (tail_) tail_->stop();
+}
+
+}  // namespace lignum

@@ -1,0 +1,162 @@
+#include "net/client/tail/reverse_tail.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum {
+
+namespace {
+
+constexpr TimeUs kFirstSpan = 1'000'000;
+constexpr TimeUs kGrowth = 4;
+constexpr TimeUs kSpanMax = TimeUs{1} << 55U;
+
+}  // namespace
+
+ReverseTail::ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
+                         net::MemoryMeter& memory)
+    : client_(client),
+      options_(std::move(options)),
+      range_(range),
+      oldest_(std::max(oldest, range.since)),
+      end_(options_.until),
+      span_(kFirstSpan),
+      bytes_max_(std::min(kWindowBytesMax, memory.limit() / 8)),
+      charge_(memory) {
+  options_.follow = false;
+  must_probe_ = options_.start.by_event_time;
+}
+
+Result<Tail::Item> ReverseTail::extend_range(std::chrono::milliseconds wait) {
+  if (std::exchange(must_probe_, false)) {
+    TailOptions earlier = options_;
+    earlier.until = end_;
+    TRY_ASSIGN(opened, client_.tail(std::move(earlier)));
+    probe_ = std::move(opened);
+  }
+  TRY_ASSIGN(item, probe_->next(wait));
+  if (const auto* record = std::get_if<ReadRecord>(&item)) {
+    oldest_ = range_.since = record->append_time;
+    everything_read_ = false;
+  } else if (const auto* gap = std::get_if<Gap>(&item)) {
+    return take(*gap) ? item : Item(Idle{});
+  } else if (!std::holds_alternative<End>(item)) {
+    return item;
+  }
+  probe_.reset();
+  return End{};
+}
+
+Result<void> ReverseTail::open_window() {
+  TailOptions window = options_;
+  window.start = {.kind = TailStart::Kind::kEarliest};
+  if (range_.from) window.start = {.kind = TailStart::Kind::kOffset, .offset = *range_.from};
+  if (end_) {
+    // Below the oldest time there should be nothing: one window looks whether that is so.
+    start_ = *end_ <= oldest_ ? range_.since : std::max(*end_ - std::min(span_, *end_), oldest_);
+    if (start_ > 0) window.start = {.kind = TailStart::Kind::kTime, .time = start_};
+  } else {
+    // Fails if the offset lies above the end.
+    if (range_.from) TRY(client_.tail(window));
+    // The search for the newest match would go on before the range, and report the gaps there.
+    if (range_.from || range_.since > 0) {
+      window = {.streams = window.streams,
+                .shard = window.shard,
+                .skip_gaps = window.skip_gaps,
+                .skip_deleted = window.skip_deleted};
+    }
+    window.start = {.kind = TailStart::Kind::kLast, .count = 1};
+  }
+  window.until = end_;
+  TRY_ASSIGN(opened, client_.tail(std::move(window)));
+  window_ = std::move(opened);
+  return {};
+}
+
+void ReverseTail::close_window(bool too_large) {
+  window_.reset();
+  const TimeUs length = end_.value_or(start_) - start_;
+  if (too_large && length > 1) {
+    if (start_ < oldest_) oldest_ = start_;
+    span_ = std::max<TimeUs>(1, length / kGrowth);
+    records_.clear();
+    return;
+  }
+  everything_read_ = everything_read_ || start_ <= range_.since;
+  end_ = start_;
+  if (bytes_ < bytes_max_ / 8) span_ = std::min(kSpanMax, span_ * kGrowth);
+}
+
+bool ReverseTail::take(const ReadRecord& record) {
+  if (range_.to && record.offset >= *range_.to) return true;
+  if (range_.from && record.offset < *range_.from) {
+    // Everything before this window is older.
+    everything_read_ = true;
+    return true;
+  }
+  records_.emplace_back(record);
+  bytes_ += records_.back().bytes();
+  return bytes_ <= bytes_max_ || end_.value_or(start_) - start_ <= 1;
+}
+
+bool ReverseTail::take(const Gap& gap) {
+  if ((range_.from && gap.to <= *range_.from) || (range_.to && gap.from >= *range_.to))
+    return false;
+  return gaps_.emplace(gap.stream_id, gap.shard, gap.to).second;
+}
+
+bool ReverseTail::is_at_start() const {
+  return everything_read_ || (end_ && *end_ <= range_.since);
+}
+
+Result<Tail::Item> ReverseTail::next(std::chrono::milliseconds wait) {
+  while (!stopped_) {
+    if (!window_ && !records_.empty()) {
+      shown_.emplace(std::move(records_.back()));
+      records_.pop_back();
+      return shown_->view(fields_);
+    }
+    if (!window_ && is_at_start() && (must_probe_ || probe_)) {
+      TRY_ASSIGN(item, extend_range(wait));
+      if (!std::holds_alternative<End>(item)) return item;
+    }
+    if (!window_) {
+      if (is_at_start()) break;
+      bytes_ = 0;
+      TRY(open_window());
+    }
+    TRY_ASSIGN(item, window_->next(wait));
+    if (const auto* gap = std::get_if<Gap>(&item); gap != nullptr && !take(*gap)) continue;
+    const auto* record = std::get_if<ReadRecord>(&item);
+    if (record != nullptr && !end_) {
+      // Unreadable records may follow it, so this window is read to its end, too.
+      newest_ = record->append_time;
+    } else if (record != nullptr) {
+      if (!take(*record)) close_window(true);
+      TRY(charge_.set(bytes_ + records_.capacity() * sizeof(OwnedRecord)));
+    } else if (!std::holds_alternative<End>(item)) {
+      return item;
+    } else if (end_) {
+      close_window(false);
+    } else if (newest_ || range_.from) {
+      // Without records, the last window still finds out whether `from` was trimmed.
+      end_ = newest_.value_or(0) + 1;
+      window_.reset();
+    } else {
+      break;
+    }
+  }
+  return End{};
+}
+
+}  // namespace lignum

@@ -1,0 +1,95 @@
+#pragma once
+
+// Reads streams from the newest record to the oldest.
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/tail/owned_record.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum {
+
+// The records that exist now, in the reverse of the merged order.
+//
+// Reads windows of time, each from its start to its end, and returns their records backwards. A
+// window grows while it has few records, and is read again with a quarter of its length if its
+// records need more than kWindowBytesMax. The shortest one, a microsecond, has at most a batch for
+// each group.
+//
+// TailStart::kLast searches by windows, too, but needs the number of records beforehand and keeps
+// only their positions. A reader that goes backwards may stop anywhere, and needs the records.
+class ReverseTail final : public Tail {
+ public:
+  static constexpr std::size_t kWindowBytesMax = std::size_t{16} << 20;
+
+  struct Range {
+    // Returns only records appended at or after this time.
+    TimeUs since = 0;
+    // Offsets of one shard; the second one is exclusive.
+    std::optional<Offset> from;
+    std::optional<Offset> to;
+  };
+  // `options`: what to read; follow is ignored, and so is start unless it is by event time.
+  // `oldest`: the time when the first stream was created. Older records are found, too. `memory` is
+  // charged for the records of a window, which take at most an eighth of its limit. The client and
+  // the meter outlive the tail.
+  ReverseTail(Client& client, TailOptions options, const Range& range, TimeUs oldest,
+              net::MemoryMeter& memory = net::MemoryMeter::unlimited());
+
+  Result<Item> next(std::chrono::milliseconds wait) override;
+  // A reverse tail cannot be resumed.
+  [[nodiscard]] std::string cursor() const override { return {}; }
+  void stop() override { stopped_ = true; }
+
+ private:
+  // Opens the next window backwards or, at first, a tail of the newest record.
+  [[nodiscard]] Result<void> open_window();
+  // After the last window of a start by event time: looks for a matching record that was appended
+  // even earlier, and extends the range to it. Returns End when that is decided.
+  [[nodiscard]] Result<Item> extend_range(std::chrono::milliseconds wait);
+  // There is nothing older to show.
+  [[nodiscard]] bool is_at_start() const;
+  // The window was read to its end, or has too many records.
+  void close_window(bool too_large);
+  // Keeps a record of the window. False if the window has too many.
+  [[nodiscard]] bool take(const ReadRecord& record);
+  // True if the gap lies in the range, and was not reported before.
+  [[nodiscard]] bool take(const Gap& gap);
+
+  Client& client_;
+  TailOptions options_;
+  Range range_;
+  // The start is by event time, and extend_range() has not run yet.
+  bool must_probe_ = false;
+  std::unique_ptr<Tail> probe_;
+  TimeUs oldest_;
+  // The window that is read, or was read last. It has no end until the newest record is known.
+  TimeUs start_ = 0;
+  std::optional<TimeUs> end_;
+  std::optional<TimeUs> newest_;
+  TimeUs span_;
+  std::unique_ptr<Tail> window_;
+  std::vector<OwnedRecord> records_;
+  std::size_t bytes_ = 0;
+  const std::size_t bytes_max_;
+  net::MemoryCharge charge_;
+  std::optional<OwnedRecord> shown_;
+  std::vector<FieldView> fields_;
+  // The ends of the reported gaps. A gap has no time, so several windows may meet it.
+  std::set<std::tuple<StreamId, ShardNumber, Offset>> gaps_;
+  bool everything_read_ = false;
+  bool stopped_ = false;
+};
+
+}  // namespace lignum

@@ -1,0 +1,177 @@
+#include "net/client/tail/stream_selector.h"
+
+#include <fmt/format.h>
+#include <fnmatch.h>
+
+#include <algorithm>
+#include <boost/json/object.hpp>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/text/units.h"
+
+namespace lignum {
+
+Result<ShardName> parse_shard_name(std::string_view text) {
+  const std::size_t slash = text.find('/');
+  ShardName name{.stream = std::string(text.substr(0, slash)), .shard = std::nullopt};
+  if (slash == std::string_view::npos) return name;
+  const std::string_view digits = text.substr(slash + 1);
+  std::uint32_t number = 0;
+  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (error != std::errc{} || end != digits.data() + digits.size()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a shard; write STREAM/0, STREAM/1 ...", text));
+  }
+  name.shard = ShardNumber(number);
+  return name;
+}
+
+namespace {
+
+bool is_pattern(std::string_view name) {
+  return name.find_first_of("*?[") != std::string_view::npos;
+}
+
+}  // namespace
+
+bool matches_pattern(const std::string& pattern, const std::string& name) {
+  return ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
+}
+
+bool has_pattern(const std::vector<std::string>& names) {
+  return std::ranges::any_of(names, is_pattern);
+}
+
+bool are_all_patterns(const std::vector<std::string>& names) {
+  return std::ranges::all_of(names, is_pattern);
+}
+
+Result<ChosenStreams> chosen_streams(Client& client, const std::vector<std::string>& names) {
+  TRY_ASSIGN(known, client.list_streams());
+  ChosenStreams chosen;
+  for (const std::string& name : names) {
+    const bool pattern = is_pattern(name);
+    bool found = false;
+    for (const StreamDescription& stream : known) {
+      // A stream that is asked for by its name is refused later, with the reason.
+      const bool matches =
+          pattern ? !stream.unreadable && matches_pattern(name, stream.name) : stream.name == name;
+      if (!matches) continue;
+      chosen.emplace(stream.name, stream.id);
+      found = true;
+    }
+    if (!found && !pattern) {
+      return fail(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
+    }
+  }
+  return chosen;
+}
+
+Result<void> choose_streams(Client& client, const std::vector<std::string>& names,
+                            TailOptions& options) {
+  if (names.size() == 1 && names.front().contains('/')) {
+    TRY_ASSIGN(name, parse_shard_name(names.front()));
+    options.streams = {name.stream};
+    options.shard = name.shard;
+    return {};
+  }
+  std::set<std::string> streams;
+  for (const std::string& name : names) {
+    if (!is_pattern(name)) {
+      streams.insert(name);
+      continue;
+    }
+    TRY_ASSIGN(chosen, chosen_streams(client, {name}));
+    if (chosen.empty()) {
+      return fail(Errc::kNotFound, fmt::format("no stream matches '{}'", name));
+    }
+    for (const auto& [stream, id] : chosen) streams.insert(stream);
+  }
+  options.streams.assign(streams.begin(), streams.end());
+  options.skip_deleted = are_all_patterns(names);
+  return {};
+}
+
+Result<TimeUs> first_creation(Client& client, const std::vector<std::string>& streams) {
+  TRY_ASSIGN(known, client.list_streams());
+  const std::set<std::string_view> wanted(streams.begin(), streams.end());
+  std::optional<TimeUs> oldest;
+  for (const StreamDescription& stream : known) {
+    if (wanted.contains(stream.name))
+      oldest = std::min(oldest.value_or(stream.created), stream.created);
+  }
+  return oldest.value_or(0);
+}
+
+TailStart start_after(const std::string& cursor, const ChosenStreams& streams) {
+  if (cursor.empty()) return {.kind = TailStart::Kind::kEarliest};
+  auto places = net::parse_cursor(cursor);
+  // The tail continues after a time cursor itself, and says what is wrong with another one.
+  if (!places) return {.kind = TailStart::Kind::kCursor, .cursor = cursor};
+  std::set<StreamId> ids;
+  for (const auto& [name, id] : streams) ids.insert(id);
+  std::erase_if(*places, [&](const auto& place) { return !ids.contains(place.first.stream); });
+  if (places->empty()) return {.kind = TailStart::Kind::kEarliest};
+  return {.kind = TailStart::Kind::kCursor, .cursor = net::format_cursor(*places)};
+}
+
+namespace {
+
+std::string epoch_seconds_text(TimeUs time) {
+  return fmt::format("@{}{}.{:06}", time < 0 ? "-" : "", std::abs(time / 1'000'000),
+                     std::abs(time % 1'000'000));
+}
+
+}  // namespace
+
+std::string since_text(TimeUs time) { return "_time:>=" + epoch_seconds_text(time); }
+
+std::string until_text(TimeUs time) { return "_time:<" + epoch_seconds_text(time); }
+
+namespace json = boost::json;
+
+json::object json_stream(const StreamDescription& stream) {
+  json::object out;
+  out["name"] = stream.name;
+  out["id"] = stream.id.value();
+  out["shards"] = stream.shards.size();
+  if (stream.retention) out["retention_ms"] = stream.retention->count();
+  if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
+  if (!stream.config.empty()) {
+    json::object& config = out["config"].emplace_object();
+    for (const auto& [name, value] : stream.config) config[name] = value;
+  }
+  out["created"] = rfc3339(stream.created, Zone::kUtc);
+  return out;
+}
+
+json::object json_shard(const StreamDescription::Shard& shard) {
+  json::object out;
+  out["shard"] = shard.number.value();
+  out["group"] = shard.group.value();
+  if (shard.unavailable) {
+    out["unavailable"] = shard.unavailable->describe();
+    return out;
+  }
+  out["start"] = shard.start.value();
+  out["next"] = shard.next.value();
+  out["bytes"] = shard.bytes;
+  if (shard.last_append != 0) out["last_append"] = rfc3339(shard.last_append, Zone::kUtc);
+  out["producers"] = shard.producers;
+  return out;
+}
+
+}  // namespace lignum

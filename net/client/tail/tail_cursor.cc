@@ -1,0 +1,165 @@
+#include "net/client/tail/tail_cursor.h"
+
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+namespace {
+
+constexpr std::string_view kVersion = "v2:";
+// Positions of one cursor; more is not something that a tail has written.
+constexpr std::size_t kPositionsMax = std::size_t{1} << 20;
+constexpr std::string_view kTimeVersion = "t1:";
+
+// The piece up to `end`, removed from `text` together with it.
+std::string_view cut(std::string_view& text, char end) {
+  const std::size_t at = text.find(end);
+  const std::string_view piece = text.substr(0, at);
+  text.remove_prefix(at == std::string_view::npos ? text.size() : at + 1);
+  return piece;
+}
+
+template <class Number>
+std::optional<Number> number(std::string_view text) {
+  Number value = 0;
+  const auto [stopped, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (text.empty() || error != std::errc() || stopped != text.data() + text.size()) {
+    return std::nullopt;
+  }
+  return value;
+}
+
+// `piece` lies in `text`.
+std::unexpected<Error> malformed(std::string_view text, std::string_view piece,
+                                 std::string_view wanted) {
+  constexpr std::size_t kShownMax = 64;
+  return fail(Errc::kInvalidArgument, "the cursor is damaged at byte " +
+                                          std::to_string(piece.data() - text.data()) + ": '" +
+                                          std::string(piece.substr(0, kShownMax)) + "' is not " +
+                                          std::string(wanted));
+}
+
+// "v2:" and so on.
+bool names_a_version(std::string_view text) {
+  const std::string_view name = cut(text, ':');
+  return name.starts_with('v') && number<std::uint32_t>(name.substr(1)).has_value();
+}
+
+}  // namespace
+
+std::string format_cursor(const TailPositions& positions) {
+  std::string text(kVersion);
+  std::optional<StreamId> stream;
+  for (const auto& [key, place] : positions) {
+    if (stream != key.stream) {
+      text += (stream ? ";" : "") + std::to_string(key.stream.value()) + ":";
+      stream = key.stream;
+    } else {
+      text += ",";
+    }
+    text += std::to_string(key.shard.value()) + "=" + std::to_string(place.offset.value());
+    if (place.after) text += "@" + std::to_string(*place.after);
+  }
+  return text;
+}
+
+Result<TailPositions> parse_cursor(const std::string_view text) {
+  if (!text.starts_with(kVersion)) {
+    if (is_time_cursor(text)) {
+      return fail(Errc::kUnsupported,
+                  "this cursor has a time instead of offsets, because HTTP made it for more than "
+                  "256 shards; pass it to the HTTP API");
+    }
+    if (names_a_version(text)) {
+      return fail(Errc::kUnsupported, "the cursor begins with '" +
+                                          std::string(text.substr(0, text.find(':'))) +
+                                          ":'; this build knows v2");
+    }
+    return malformed(text, text, "the beginning of a cursor, 'v2:'");
+  }
+  if (text.ends_with(',') || text.ends_with(';')) {
+    return malformed(text, text.substr(text.size() - 1), "the end of a cursor");
+  }
+  std::string_view rest = text.substr(kVersion.size());
+  TailPositions positions;
+  while (!rest.empty()) {
+    std::string_view stream_text = cut(rest, ';');
+    const std::string_view whole = stream_text;
+    const auto stream = number<std::uint64_t>(cut(stream_text, ':'));
+    if (!stream || stream_text.empty()) {
+      return malformed(text, whole, "STREAM-ID:SHARD=OFFSET");
+    }
+    while (!stream_text.empty()) {
+      std::string_view rest_of_place = cut(stream_text, ',');
+      const std::string_view piece = rest_of_place;
+      const auto shard = number<std::uint32_t>(cut(rest_of_place, '='));
+      const bool timed = rest_of_place.contains('@');
+      const auto offset = number<std::uint64_t>(cut(rest_of_place, '@'));
+      const auto after = number<TimeUs>(rest_of_place);
+      if (!shard || !offset || timed != after.has_value()) {
+        return malformed(text, piece, "SHARD=OFFSET or SHARD=OFFSET@TIME");
+      }
+      const ShardKey key{.stream = StreamId(*stream), .shard = ShardNumber(*shard)};
+      if (positions.size() >= kPositionsMax ||
+          !positions.emplace(key, TailPlace{.offset = Offset(*offset), .after = after}).second) {
+        return malformed(text, piece,
+                         "a shard that comes once, among at most " + std::to_string(kPositionsMax));
+      }
+    }
+  }
+  if (positions.empty()) {
+    return fail(Errc::kInvalidArgument, "the cursor names no stream");
+  }
+  return positions;
+}
+
+std::string format_time_cursor(const TimeCursor& cursor) {
+  std::string text = std::string(kTimeVersion) + std::to_string(cursor.time);
+  for (const auto& [group, time] : cursor.groups) {
+    text += "," + std::to_string(group.value()) + "=" + std::to_string(time);
+  }
+  return cursor.positions.empty() ? text : text + "/" + format_cursor(cursor.positions);
+}
+
+bool is_time_cursor(std::string_view text) { return text.starts_with(kTimeVersion); }
+
+Result<TimeCursor> parse_time_cursor(const std::string_view text) {
+  const auto time_in = [](std::string_view digits) {
+    const auto time = number<TimeUs>(digits);
+    return time >= 0 && time < std::numeric_limits<TimeUs>::max() ? time : std::nullopt;
+  };
+  std::string_view rest = text.substr(kTimeVersion.size());
+  std::string_view times = cut(rest, '/');
+  if (times.ends_with(',')) return malformed(text, times, "TIME,GROUP=TIME");
+  const std::string_view first = cut(times, ',');
+  const auto time = time_in(first);
+  if (!time) return malformed(text, first, "a time in microseconds");
+  TimeCursor cursor{.time = *time};
+  while (!times.empty()) {
+    const std::string_view piece = cut(times, ',');
+    std::string_view value = piece;
+    const auto group = number<std::uint32_t>(cut(value, '='));
+    const auto of_group = time_in(value);
+    if (!group || !of_group || !cursor.groups.emplace(GroupId(*group), *of_group).second) {
+      return malformed(text, piece, "GROUP=TIME with a group that comes once");
+    }
+  }
+  if (!text.contains('/')) return cursor;
+  TRY_ASSIGN(positions, parse_cursor(rest));
+  cursor.positions = std::move(positions);
+  return cursor;
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,160 @@
+#pragma once
+
+// Reads the shards of a wide tail group by group (docs/design/0029-many-streams.md).
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/tail/tail_merge.h"
+#include "net/client/tail/tail_shard.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+// The requests of a tail with too many shards to keep a read in flight for each one.
+//
+// Owned by TailReader; does no input or output. Each group has at most three requests in flight.
+// The *fetch* is a bulk read of the shards that may have records, earliest first. The *poll* is a
+// watch that waits for changes. The *close* is a watch that also advances the closed time.
+//
+// A followed shard that has caught up becomes *quiet*. It then costs nothing until a watch names
+// it, and the closed time of its group's last watch is its bound in the merge. A shard that a node
+// declines (it has moved, was trimmed, is forbidden ...) sends one read of its own.
+class TailGroups {
+ public:
+  // The upper half of the tokens of its requests.
+  static constexpr std::uint32_t kTokenBase = 0xFFFFFFFFU;
+
+  struct Options {
+    // Limit for the bytes of batches in memory. Above it only the group that blocks the merge is
+    // fetched.
+    std::size_t buffer_bytes_max = 0;
+    bool follow = false;
+    std::optional<TimeUs> until;
+    Backoff::Options backoff;
+    std::uint64_t seed = 0;
+  };
+
+  // What a reply means for the whole tail.
+  struct Outcome {
+    // A shard has got further.
+    bool progress = false;
+    // The group keeps failing, so its shards may have moved: resolve the names again.
+    bool resolve = false;
+    // Ends the tail.
+    std::optional<Error> error;
+  };
+
+  // Both references must outlive this object. It keeps `merge` up to date with what it changes.
+  TailGroups(TailShards& shards, TailMerge& merge, const Options& options);
+
+  // Drops all state and schedules every shard. Replies to earlier requests are ignored.
+  void begin(bool follow);
+  // Call after every change of a shard: queues it for a fetch if it wants one.
+  void schedule(TailShard& shard);
+  // The catalogue names `group` for the shard.
+  void regroup(TailShard& shard, GroupId group);
+
+  // Sends the fetches and polls that are due.
+  void turn(Moment now, std::vector<TailRequest>& requests);
+  // Asks the groups with quiet shards to close the time up to `target`. Call after turn().
+  void ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
+  [[nodiscard]] Outcome on_reply(std::uint64_t token, const CallResult& result, Moment now,
+                                 std::vector<TailRequest>& requests);
+  [[nodiscard]] Moment next_wakeup() const { return wakeup_; }
+
+  // All later batches of quiet shards have later append times than this. Empty if none is quiet.
+  [[nodiscard]] std::optional<TimeUs> quiet_bound() const;
+  // The problems that hold groups up.
+  [[nodiscard]] std::vector<Error> stalled() const;
+
+ private:
+  // One of the three requests of a group.
+  struct Channel {
+    // Set while the request is in flight.
+    std::optional<std::uint64_t> token;
+    Moment sent = 0;
+    Moment not_before = 0;
+  };
+
+  struct Group {
+    GroupId id;
+    Backoff backoff;
+    // Shards that want a fetch, as (bound, index). Entries may be out of date.
+    std::set<std::pair<TimeUs, std::uint32_t>> pending = {};
+    // The shards of the fetch in flight.
+    std::vector<std::uint32_t> fetching = {};
+    std::set<std::uint32_t> quiet = {};
+    // Watches have reported every change after `origin` and up to `since`. `since` is empty before
+    // the first fetch.
+    TimeUs origin = 0;
+    std::optional<TimeUs> since = {};
+    // The shards that watches have named, each with the closed time of the last such watch. An
+    // older fetch does not show that the shard has caught up.
+    std::map<std::uint32_t, TimeUs> changed = {};
+    std::uint32_t access_version = 0;
+    Channel fetch = {};
+    Channel poll = {};
+    Channel close = {};
+    std::optional<Error> stalled = {};
+    int failures = 0;
+  };
+
+  [[nodiscard]] Group& group_of(const TailShard& shard);
+  // Updates the merge and schedules the shard.
+  void refresh(TailShard& shard);
+  // True if the channel is free and its pause is over. Otherwise arranges a wakeup.
+  [[nodiscard]] bool is_due(const Channel& channel, Moment now);
+  // Returns a request without a body, and marks the channel as in flight.
+  [[nodiscard]] TailRequest start(const Group& group, Channel& channel, Moment now);
+  // Removes pending entries that are out of date from the front. Null if none is left.
+  [[nodiscard]] TailShard* first_pending(Group& group);
+  [[nodiscard]] bool may_fetch(const TailShard& first) const;
+  void send_fetch(Group& group, Moment now, std::vector<TailRequest>& requests);
+  [[nodiscard]] TailRequest watch(Group& group, Channel& channel, Moment now);
+
+  [[nodiscard]] Outcome on_fetch(Group& group, const CallResult& result, Moment now,
+                                 std::vector<TailRequest>& requests);
+  [[nodiscard]] Outcome on_results(Group& group, const CallResult& result, Moment now,
+                                   std::vector<TailRequest>& requests);
+  [[nodiscard]] Outcome on_watch(Group& group, Channel& channel, const CallResult& result,
+                                 Moment now);
+  // Handles an error that may pass.
+  [[nodiscard]] static Outcome pause(Group& group, Channel& channel, const CallResult& result,
+                                     Moment now);
+  // The shard had no unfetched records at the closed time `closed`.
+  void on_caught_up(Group& group, TailShard& shard, TimeUs closed);
+  void wake(Group& group, TailShard& shard);
+  void wake_all(Group& group);
+  // Wakes all quiet shards, and lets the watches continue from `closed`.
+  void reset(Group& group, TimeUs closed, std::uint32_t access_version);
+  [[nodiscard]] bool has_passed_until(const Group& group) const;
+
+  TailShards& shards_;
+  TailMerge& merge_;
+  Options options_;
+  // WatchRequest.stream_ranges.
+  std::vector<std::uint64_t> stream_ranges_;
+  std::map<GroupId, Group> groups_;
+  std::map<std::uint64_t, GroupId> in_flight_;
+  // Shards that wait for the end of a pause, as (its end, index).
+  std::set<std::pair<Moment, std::uint32_t>> paused_;
+  std::uint32_t next_token_ = 0;
+  Moment wakeup_ = kMomentMax;
+};
+
+// Covers `ids` with at most `ranges_max` ranges, by closing the smallest gaps between them. Returns
+// the first id and the id after the last of each range, in ascending order. `ranges_max` > 0.
+[[nodiscard]] std::vector<std::uint64_t> covering_ranges(std::vector<std::uint64_t> ids,
+                                                         std::size_t ranges_max);
+
+}  // namespace lignum::net

@@ -1,0 +1,189 @@
+#pragma once
+
+// The merged order of several shards, and the search for its last N records.
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <set>
+#include <span>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "net/client/tail/tail_shard.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+// One step of merging the batches of several shards in the order (append time, stream, shard).
+//
+// All records of a batch have the same append time, so whole batches are merged. A batch is
+// returned only when no shard without a batch can still get an earlier one. The closed times of the
+// groups show that. So the order depends only on the logs, not on the order of the replies.
+struct MergeStep {
+  enum class Kind : std::uint8_t {
+    kBatch,    // return the first batch of `shard`
+    kGap,      // `shard` has a gap before its next batch
+    kBlocked,  // a batch waits until the time `target` is closed, or there is no batch yet
+    kDone,     // every shard is finished and empty
+  };
+  Kind kind = Kind::kDone;
+  TailShard* shard = nullptr;
+  // For kBlocked: the latest append time of a waiting batch. Empty if no batch waits.
+  std::optional<TimeUs> target;
+};
+
+// The shards of a tail, indexed by what the merge needs next. A step costs O(log n) for n shards.
+//
+// Owned by TailReader. Quiet shards without batches are not indexed; the caller passes their common
+// bound (TailGroups::quiet_bound()).
+class TailMerge {
+ public:
+  // `shards` must outlive the merge.
+  explicit TailMerge(TailShards& shards) : shards_(shards) {}
+
+  // Indexes all shards. Call after they have begun.
+  void begin(std::optional<TimeUs> until);
+  // Call after every change of a shard. Also ends it if its first batch is not before `until`.
+  void update(TailShard& shard);
+
+  [[nodiscard]] MergeStep next_step(std::optional<TimeUs> quiet_bound) const;
+  // Every batch with an append time up to this has been taken.
+  [[nodiscard]] TimeUs frontier(std::optional<TimeUs> quiet_bound) const;
+  // Of the unfinished shards without batches, the one with the lowest bound. May be null.
+  [[nodiscard]] const TailShard* awaited() const;
+  // True if no batch can be returned before `shard` has got further.
+  [[nodiscard]] bool waits_for(const TailShard& shard) const;
+  // A shard that has counts from its node, or null.
+  [[nodiscard]] TailShard* counted() const;
+  [[nodiscard]] std::size_t counted_shards() const { return counted_.size(); }
+  // The indexes of the shards that a problem holds up.
+  [[nodiscard]] const std::set<std::uint32_t>& stalled() const { return stalled_; }
+  // The number of shards that have batches, or are neither finished nor quiet.
+  [[nodiscard]] std::size_t open_shards() const { return heads_.size() + waiting_.size(); }
+  [[nodiscard]] std::size_t buffered_bytes() const { return buffered_bytes_; }
+
+ private:
+  // How a shard is indexed.
+  struct Slot {
+    enum class In : std::uint8_t { kNeither, kHeads, kWaiting };
+    In in = In::kNeither;
+    TimeUs time = 0;
+    std::size_t bytes = 0;
+  };
+
+  TailShards& shards_;
+  std::optional<TimeUs> until_;
+  std::vector<Slot> slots_;
+  // Shards with batches, as (append time of the first one, key, index).
+  std::set<std::tuple<TimeUs, ShardKey, std::uint32_t>> heads_;
+  // Shards without batches that may get some, as (bound, index).
+  std::set<std::pair<TimeUs, std::uint32_t>> waiting_;
+  std::set<std::uint32_t> gaps_;
+  std::set<std::uint32_t> counted_;
+  std::set<std::uint32_t> stalled_;
+  // The latest append time of all batches that were queued.
+  std::optional<TimeUs> latest_;
+  std::size_t buffered_bytes_ = 0;
+};
+
+// The reply of a node about one shard.
+struct TailBounds {
+  Offset start;
+  Offset watermark;
+  // First offset at or after the requested time. The watermark if all records are older.
+  Offset at;
+  TimeUs closed = 0;
+  // Append time of the record before the watermark.
+  std::optional<TimeUs> last_append = std::nullopt;
+  // Append time of the record at `at`, if it is known.
+  std::optional<TimeUs> at_time = std::nullopt;
+  // The most that an event time has been ahead of its append time.
+  TimeUs event_lead = 0;
+};
+
+// Finds the last N records of several shards in their merged order. It searches back in windows of
+// time until one has N records that pass the filter, or reaches the start of the logs.
+//
+// A window begins at the same place of the merged order in all shards. So if it has at least N
+// records, its last N are the last N of all. Windows start at 16 ms and grow by a factor of four
+// until one has enough records. If it has far too many, for example after a burst, halving finds a
+// shorter one. Both steps only request offsets, which is cheap: at most about 50 rounds before a
+// scan. A scan reads little more than 4 N records, or those of one millisecond. If too few pass the
+// filter, the next window has four times as many. Memory: one position for each requested record.
+//
+// Part of TailReader, which sends the requests and passes on the replies.
+class LastSearch {
+ public:
+  // `ends`: the watermarks at the start; later records are ignored. `newest`: no record has a later
+  // append time.
+  LastSearch(std::uint64_t count, std::vector<TailBounds> ends, TimeUs newest);
+
+  // Start of the window. The owner requests the offset at this time from every shard.
+  [[nodiscard]] TimeUs window_start() const { return newest_ - span_; }
+  // False if the shard certainly has no record in the window, so that it need not be asked.
+  [[nodiscard]] bool may_be_in_window(std::size_t shard) const;
+  enum class Verdict : std::uint8_t { kAskAgain, kScan };
+  // Receives the offsets at window_start(). kAskAgain: too few or far too many records, request the
+  // next window. kScan: read the records and count them.
+  [[nodiscard]] Verdict on_window(std::span<const TailBounds> at);
+  // The range to scan, after kScan.
+  [[nodiscard]] Offset scan_start(std::size_t shard) const;
+  [[nodiscard]] Offset end(std::size_t shard) const { return ends_.at(shard).watermark; }
+
+  [[nodiscard]] const std::vector<TailBounds>& ends() const { return ends_; }
+  // The memory of the positions that it keeps.
+  [[nodiscard]] std::size_t memory_bytes() const { return ring_.size() * sizeof(Place); }
+
+  // Receives a record that passes the filter, in the merged order.
+  void on_record(std::size_t shard, Offset offset, TimeUs append_time);
+  // Receives the first offset of unreadable records, after the shard's earlier records. They may be
+  // among the last N, so the tail starts before them, unless a later record of their shard is the
+  // oldest of the N or older.
+  void on_unreadable(std::size_t shard, Offset from) { unreadable_.emplace(shard, from); }
+  // After on_scanned(): the append time of the first record found. Empty if there is none.
+  [[nodiscard]] std::optional<TimeUs> first_time() const;
+  // Called after the scan. Returns the start position of each shard, or nothing if too few records
+  // passed: then request the next window.
+  [[nodiscard]] std::optional<std::vector<Offset>> on_scanned();
+
+ private:
+  struct Place {
+    std::size_t shard;
+    Offset offset;
+    TimeUs append_time;
+  };
+
+  // The records in a window of time.
+  struct Window {
+    TimeUs span = 0;
+    std::vector<Offset> starts;
+    std::uint64_t records = 0;
+    // True if the window reaches the start of all logs.
+    bool everything = false;
+  };
+
+  [[nodiscard]] Window window(std::span<const TailBounds> at) const;
+  [[nodiscard]] Verdict next_window();
+  // The length of the window that follows one of too_short_.
+  [[nodiscard]] TimeUs grown_span() const;
+
+  std::uint64_t count_;
+  std::vector<TailBounds> ends_;
+  // The known times of the shards' last records, latest first.
+  std::vector<TimeUs> last_appends_;
+  TimeUs newest_;
+  TimeUs span_;
+  // Number of records that a window must have before it is scanned. Larger than `count_` after too
+  // few records have passed the filter.
+  std::uint64_t target_;
+  // The longest window that had too few records, and the shortest one that had enough.
+  TimeUs too_short_ = 0;
+  std::optional<Window> enough_;
+  std::deque<Place> ring_;
+  std::set<std::pair<std::size_t, Offset>> unreadable_;
+};
+
+}  // namespace lignum::net

@@ -1,0 +1,425 @@
+#include "net/client/tail/tail_reader.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <limits>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_merge.h"
+#include "net/client/tail/tail_shard.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/compression.h"
+#include "storage/format/level.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/format/record_fields.h"
+
+namespace lignum::net {
+
+namespace {
+
+constexpr std::uint32_t kAllLevels = 0xFFFFFFFFU;
+
+}  // namespace
+
+TailReader::TailReader(Options options)
+    : options_(std::move(options)), backoff_(options_.backoff, options_.seed) {
+  settings_.backoff = options_.backoff;
+}
+
+void TailReader::fail(Error error) {
+  if (!error_) {
+    error_ = std::move(error);
+  }
+}
+
+Result<void> TailReader::report_memory() {
+  // With its entries in the merge, in requests and in a cursor.
+  constexpr std::size_t kShardBytes = 750;
+  if (!options_.tail.on_memory) return {};
+  const std::size_t shards = std::max(shards_.size(), resolved_shards_);
+  // Each read in flight has a copy of the query and of the names to count by.
+  std::size_t read_bytes = options_.tail.query.size();
+  if (const std::optional<CountBy>& by = options_.tail.count) {
+    read_bytes += by->field.size() + by->second_field.size() + by->of.size();
+  }
+  auto allowed = options_.tail.on_memory(
+      shards * kShardBytes + 2 * std::min(shards, options_.narrow_shards_max) * read_bytes +
+      merge_.buffered_bytes() + shown_bytes_ + (last_ ? last_->memory_bytes() : 0));
+  if (allowed) return {};
+  fail(allowed.error());
+  // The reader may be blocked for a long time before it sees the error.
+  for (TailShard& shard : shards_) shard.drop_batches();
+  return allowed;
+}
+
+void TailReader::on_reply(std::uint64_t token, const CallResult& result, Moment now) {
+  if (error_) {
+    return;
+  }
+  const std::uint64_t owner = token >> 32U;
+  if (owner == 0) {
+    on_own_reply(token, result, now);
+    return;
+  }
+  if (groups_ && owner == TailGroups::kTokenBase) {
+    const TailGroups::Outcome outcome = groups_->on_reply(token, result, now, requests_);
+    if (outcome.progress) silent_since_.reset();
+    if (outcome.resolve) resolve_soon(now);
+    if (outcome.error) fail(*outcome.error);
+    return;
+  }
+  TailShard& shard = shards_[owner - 1];
+  const Offset fetched = shard.fetched();
+  const TailShard::Effect effect = shard.on_reply(token, result, now);
+  if (shard.fetched() != fetched) {
+    silent_since_.reset();
+  }
+  refresh(shard);
+  switch (effect) {
+    case TailShard::Effect::kNone:
+      return;
+    case TailShard::Effect::kStreamMayBeGone:
+      resolve_soon(now);
+      return;
+    case TailShard::Effect::kFailed:
+      fail(shard.error());
+      return;
+  }
+}
+
+void TailReader::resolve_soon(Moment now) {
+  if (!resolving_ && !resolve_at_) resolve_at_ = now + backoff_.next();
+}
+
+void TailReader::refresh(TailShard& shard) {
+  merge_.update(shard);
+  if (groups_) groups_->schedule(shard);
+}
+
+MergeStep TailReader::next_step() const {
+  return merge_.next_step(groups_ ? groups_->quiet_bound() : std::nullopt);
+}
+
+void TailReader::turn(Moment now) {
+  next_wakeup_ = kMomentMax;
+  wants_turn_ = false;
+  if (error_ || !report_memory()) {
+    return;
+  }
+  switch (phase_) {
+    case Phase::kStart:
+      if (const auto checked = check_options(); !checked) {
+        fail(checked.error());
+        return;
+      }
+      send_resolve(now);
+      return;
+    case Phase::kResolving:
+    case Phase::kLocating:
+      return;
+    case Phase::kScanning:
+    case Phase::kReading:
+      break;
+  }
+  follow_up(now);
+}
+
+void TailReader::follow_up(Moment now) {
+  if (phase_ != Phase::kScanning && phase_ != Phase::kReading) {
+    return;
+  }
+  if (groups_) {
+    groups_->turn(now, requests_);
+  } else {
+    for (TailShard& shard : shards_) shard.turn(now, requests_);
+  }
+  close_target_.reset();
+  if (phase_ == Phase::kReading && options_.tail.follow && !current_) {
+    ask_for_closing(now);
+  }
+  if (groups_) {
+    next_wakeup_ = groups_->next_wakeup();
+  } else {
+    for (const TailShard& shard : shards_)
+      next_wakeup_ = std::min(next_wakeup_, shard.next_wakeup());
+  }
+  if (resolve_at_) {
+    if (now >= *resolve_at_) {
+      resolve_at_.reset();
+      send_resolve(now);
+    } else {
+      next_wakeup_ = std::min(next_wakeup_, *resolve_at_);
+    }
+  }
+  watch_silence(now);
+}
+
+void TailReader::watch_silence(Moment now) {
+  const bool endless = phase_ == Phase::kReading && options_.tail.follow;
+  const bool waits = !endless && !current_ && merge_.counted() == nullptr &&
+                     next_step().kind == MergeStep::Kind::kBlocked;
+  if (!waits) {
+    // Whoever takes no records keeps the tail from asking.
+    silent_since_.reset();
+    return;
+  }
+  const Moment deadline = silent_since_.value_or(now) + options_.request_timeout;
+  if (now < deadline) {
+    silent_since_ = deadline - options_.request_timeout;
+    next_wakeup_ = std::min(next_wakeup_, deadline);
+    return;
+  }
+  const TailShard* const awaited = merge_.awaited();
+  CHECK(awaited != nullptr);
+  std::string why = "nothing arrived of " + awaited->stream() + "/" +
+                    std::to_string(awaited->key().shard.value()) + " for " +
+                    std::to_string(options_.request_timeout / kMillisecond) + " ms";
+  if (const std::optional<Error> trouble = awaited->stalled() ? awaited->stalled() : stalled()) {
+    why += "; the last attempt ended with " + trouble->describe();
+  }
+  fail(Error(Errc::kTimeout, std::move(why)));
+}
+
+void TailReader::ask_for_closing(Moment now) {
+  const MergeStep step = next_step();
+  if (step.kind != MergeStep::Kind::kBlocked) {
+    return;
+  }
+  close_target_ = step.target;
+  // Nobody waits, but the end can only be known by a clock that has passed it.
+  const auto target =
+      step.target || !settings_.until ? step.target : std::optional(*settings_.until - 1);
+  if (!target) return;
+  if (groups_) return groups_->ask_close(*target, now, requests_);
+  for (TailShard& shard : shards_) {
+    if (shard.head() == nullptr) shard.ask_close(*target, now, requests_);
+  }
+}
+
+Result<std::optional<Tail::Item>> TailReader::next() {
+  while (!error_ && phase_ == Phase::kReading) {
+    if (current_) {
+      if (auto item = take_record(*current_)) {
+        return item;
+      }
+      continue;
+    }
+    if (TailShard* const counted = merge_.counted()) {
+      wants_turn_ = true;
+      // The reader may copy them.
+      shown_bytes_ = 2 * counted->queued_bytes();
+      Tail::Item counts(counted->take_counts());
+      refresh(*counted);
+      return counts;
+    }
+    const MergeStep step = next_step();
+    if (step.kind == MergeStep::Kind::kDone) {
+      return Tail::Item(Tail::End{});
+    }
+    if (step.kind == MergeStep::Kind::kBlocked) {
+      return std::optional<Tail::Item>();
+    }
+    if (step.kind == MergeStep::Kind::kGap) {
+      if (auto item = take_gap(*step.shard)) {
+        return item;
+      }
+    } else if (const auto opened = open(*step.shard); !opened) {
+      fail(opened.error());
+    }
+  }
+  if (error_) {
+    return std::unexpected(*error_);
+  }
+  return std::optional<Tail::Item>();
+}
+
+std::optional<Tail::Item> TailReader::take_record(Current& current) {
+  const auto record = next_record(current);
+  if (!record) {
+    fail(record.error());
+    return std::nullopt;
+  }
+  if (*record != nullptr) {
+    return Tail::Item(show(current, **record));
+  }
+  current_.reset();
+  shown_bytes_ = 0;
+  wants_turn_ = true;
+  return std::nullopt;
+}
+
+std::optional<Tail::Item> TailReader::take_gap(TailShard& shard) {
+  const std::optional<Gap> gap = shard.gap();
+  CHECK(gap.has_value());
+  if (options_.tail.skip_gaps) {
+    shard.clear_gap();
+    refresh(shard);
+    wants_turn_ = true;
+    return Tail::Item(*gap);
+  }
+  const std::string place = gap->stream + "/" + std::to_string(gap->shard.value());
+  if (gap->reason == Errc::kTrimmed) {
+    fail(Error(Errc::kTrimmed, place + ": offsets " + std::to_string(gap->from.value()) + " to " +
+                                   std::to_string(gap->to.value() - 1) + " are gone (trimmed)"));
+  } else {
+    fail(Error(gap->reason, place + " at offset " + std::to_string(gap->from.value()) + ": " +
+                                shard.gap_error().message() + "; offset " +
+                                std::to_string(gap->to.value()) + " and what follows is served"));
+  }
+  return std::nullopt;
+}
+
+Result<void> TailReader::open(TailShard& shard) {
+  const TailShard::Batch& head = *shard.head();
+  // A node that lacks a part of the log begins too early.
+  const bool too_old = head.append_time < start_time(shard);
+  std::optional<BatchReader> reader;
+  if (!too_old && (head.level_mask & settings_.level_mask) != 0) {
+    // Before the batch is taken, so that the cursor stays in front of it if this fails.
+    TRY_ASSIGN(opened, open_reader(shard));
+    reader = std::move(opened);
+  }
+  TailShard::Batch batch = shard.take();
+  refresh(shard);
+  wants_turn_ = true;
+  if (!cursor_ranges_.empty()) {
+    std::erase_if(ahead_, [&](const auto& each) { return each.second < batch.append_time; });
+    TimeUs& ahead = ahead_[shard.index()];
+    ahead = std::max(ahead, batch.append_time);
+  }
+  if (!reader) {
+    shard.pass(batch);
+    return {};
+  }
+  const bool compressed = reader->header().codec() != Codec::kNone;
+  shown_bytes_ = batch.bytes.size() + (compressed ? 2 * reader->remaining().size() : 0);
+  current_.emplace(
+      Current{.shard = &shard, .batch = std::move(batch), .reader = std::move(*reader)});
+  return report_memory();
+}
+
+Result<BatchReader> TailReader::open_reader(const TailShard& shard) {
+  // A copy, because report_memory() may drop the batches.
+  const TailShard::Batch batch = *shard.head();
+  auto reader = BatchReader::open(batch.bytes.bytes(), {}, [this](std::size_t bytes) {
+    shown_bytes_ = bytes;
+    return report_memory();
+  });
+  if (!reader) {
+    return std::unexpected(Error(reader.error().code(),
+                                 shard.stream() + "/" + std::to_string(shard.key().shard.value()) +
+                                     ": batch at offset " + std::to_string(batch.base.value()) +
+                                     ": " + reader.error().message()));
+  }
+  if (Offset(static_cast<std::uint64_t>(reader->header().base_offset)) != batch.base) {
+    return lignum::fail(Errc::kProtocol, shard.stream() + ": a batch is not the one announced");
+  }
+  return reader;
+}
+
+Result<const RecordView*> TailReader::next_record(Current& current) {
+  TailShard& shard = *current.shard;
+  const std::optional<Offset> end = shard.end();
+  while (true) {
+    TRY_ASSIGN(record, current.reader.next());
+    if (record == nullptr || (end && record->offset >= *end)) {
+      shard.pass(current.batch);
+      return nullptr;
+    }
+    if (record->offset < shard.position() && !mutant(Mutant::kCursorRepeatsTheBatch)) {
+      continue;  // the batch began before the place asked for
+    }
+    shard.advance(record->offset.next(), current.batch.append_time);
+    const bool right_level = settings_.level_mask == kAllLevels ||
+                             (level_bit(record->level()) & settings_.level_mask) != 0;
+    const auto& filter = options_.tail.filter;
+    if (right_level && (!filter || filter(show(current, *record)))) return record;
+  }
+}
+
+ReadRecord TailReader::show(const Current& current, const RecordView& record) {
+  list_fields(record, fields_);
+  const TailShard& shard = *current.shard;
+  return {.stream = shard.stream(),
+          .stream_id = shard.key().stream,
+          .shard = shard.key().shard,
+          .offset = record.offset,
+          .append_time = current.batch.append_time,
+          .event_time = record.timestamp,
+          .key = record.key,
+          .value = record.value.value_or(Bytes()),
+          .level = record.level(),
+          .fields = fields_,
+          .event_nanos = event_nanos_of(record),
+          .null_value = !record.value};
+}
+
+TailPlace TailReader::resume_place(const TailShard& shard) const {
+  const bool taken = current_ && current_->shard == &shard;
+  return taken && !mutant(Mutant::kCursorForgetsTheBatch) ? shard.place() : shard.resume_from();
+}
+
+std::string TailReader::cursor() const {
+  if (phase_ != Phase::kReading) {
+    return cursor_ ? options_.tail.start.cursor : std::string();
+  }
+  TailPositions positions;
+  for (const TailShard& shard : shards_) {
+    positions.emplace_hint(positions.end(), shard.key(), resume_place(shard));
+  }
+  return format_cursor(positions);
+}
+
+std::string TailReader::short_cursor() const {
+  if (cursor_ranges_.empty()) return cursor();
+  TimeUs frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
+  if (current_) frontier = std::min(frontier, current_->batch.append_time - 1);
+  // A reader that pages must get further, even if that takes a long cursor.
+  if (frontier < time_cursor_from_)
+    return options_.tail.follow ? options_.tail.start.cursor : cursor();
+  frontier = std::min(frontier, std::numeric_limits<TimeUs>::max() - 1);
+  TimeCursor cursor{.time = std::numeric_limits<TimeUs>::max()};
+  for (const auto& [group, range] : cursor_ranges_) {
+    const TimeUs time = std::max(range.least, std::min(frontier, range.most));
+    cursor.groups.emplace(group, time);
+    cursor.time = std::min(cursor.time, time);
+  }
+  std::erase_if(cursor.groups, [&](const auto& group) { return group.second == cursor.time; });
+  for (const auto& [index, time] : ahead_) {
+    const TailShard& shard = shards_[index];
+    if (time > frontier) cursor.positions.emplace(shard.key(), resume_place(shard));
+  }
+  return format_time_cursor(cursor);
+}
+
+std::optional<Error> TailReader::stalled() const {
+  // Waiting for `until` is no stall, though the nodes call it skew.
+  const auto is_stall = [this](const Error& error) {
+    return error.code() != Errc::kSkew || close_target_;
+  };
+  for (const std::uint32_t index : merge_.stalled()) {
+    const std::optional<Error>& error = shards_[index].stalled();
+    if (error && is_stall(*error)) return error;
+  }
+  for (const Error& error : groups_ ? groups_->stalled() : std::vector<Error>()) {
+    if (is_stall(error)) return error;
+  }
+  return std::nullopt;
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,245 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <limits>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_merge.h"
+#include "net/client/tail/tail_shard.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+#include "storage/format/record_batch_reader.h"
+
+namespace lignum::net {
+
+// A tail without sockets. It finds the start position in each shard, reads all shards at the same
+// time, and returns their records in one order (tail_merge.h).
+//
+// Owned by a Tail (client.h) and called under its lock; does no input or output. Missing records
+// are always reported, as a Gap or an error. Memory: the shards share buffer_bytes_max, but each
+// may always hold one batch. A start at the last N records also needs one position for each
+// requested record.
+//
+// A narrow tail sends requests for each shard, which gives the lowest latency. A wide one sends
+// them for each group (tail_groups.h), and takes about 700 bytes for each shard.
+//
+//     kResolving --names--> kLocating --bounds--> kReading
+//                              |   ^                 ^
+//                              v   | window too small|
+//                           kScanning ---------------+      (kLast only)
+class TailReader {
+ public:
+  // Five times the shards of 50,000 streams with the default settings.
+  static constexpr std::size_t kShardsMax = 1'000'000;
+  static constexpr std::uint64_t kLastMax = 1'000'000;
+  // Limits for the names in one request; a node looks up no more. A single name may be longer.
+  static constexpr int kNamesMax = 256;
+  static constexpr std::size_t kNamesBytesMax = std::size_t{64} << 10;
+
+  struct Options {
+    TailOptions tail;
+    // Time limit of requests. A tail that does not follow, or that has not found its start position
+    // yet, also fails with kTimeout if nothing arrives for this long.
+    Moment request_timeout = 10 * kSecond;
+    Backoff::Options backoff;
+    std::uint64_t seed = 0;
+    // A tail with more shards is wide.
+    std::size_t narrow_shards_max = 64;
+    // With more shards, short_cursor() returns a TimeCursor. An offset takes about 25 bytes.
+    std::size_t offset_cursor_shards_max = 256;
+  };
+
+  explicit TailReader(Options options);
+  TailReader(const TailReader&) = delete;
+  TailReader& operator=(const TailReader&) = delete;
+
+  // Events. Call turn() after every event, and whenever wants_turn() is true.
+  void on_reply(std::uint64_t token, const CallResult& result, Moment now);
+  void turn(Moment now);
+  // Until the tail has settled, call this before each turn(). It applies the filter to the records
+  // that have arrived for a start at the last records, so it can be slow. Events may be delivered
+  // while the filter runs.
+  void scan(Moment now);
+  [[nodiscard]] Moment next_wakeup() const { return next_wakeup_; }
+  [[nodiscard]] std::vector<TailRequest> take_requests() { return std::exchange(requests_, {}); }
+
+  // True if next() has freed memory, or has no more batches.
+  [[nodiscard]] bool wants_turn() const { return wants_turn_; }
+  // True if the start positions of all shards are known, or the tail has failed.
+  [[nodiscard]] bool settled() const { return phase_ == Phase::kReading || error_; }
+  [[nodiscard]] const std::optional<Error>& error() const { return error_; }
+
+  // Returns the next record, gap or the end; nothing if none has arrived yet. Views are valid until
+  // the next call. After an error every call returns it.
+  [[nodiscard]] Result<std::optional<Tail::Item>> next();
+
+  [[nodiscard]] std::string cursor() const;
+  // See Tail::short_cursor().
+  [[nodiscard]] std::string short_cursor() const;
+  // The problem that holds the tail up, if there is one.
+  [[nodiscard]] std::optional<Error> stalled() const;
+  // Makes next() return this error from now on.
+  void fail(Error error);
+
+ private:
+  enum class Phase : std::uint8_t { kStart, kResolving, kLocating, kScanning, kReading };
+
+  // The batch whose records are being returned.
+  struct Current {
+    TailShard* shard;
+    TailShard::Batch batch;
+    BatchReader reader;
+  };
+
+  // The times that a TimeCursor may have for a group.
+  struct CursorRange {
+    // The tail has started after this time.
+    TimeUs least = 0;
+    // A tail that does not follow reads no later record.
+    TimeUs most = 0;
+  };
+
+  [[nodiscard]] Result<void> check_options() const;
+  // Calls TailOptions::on_memory. If that fails, so does the tail.
+  [[nodiscard]] Result<void> report_memory();
+  [[nodiscard]] Result<void> parse_start();
+  void send_resolve(Moment now);
+  // Requests the next names, as many as fit into one request.
+  void send_names(Moment now);
+  void on_own_reply(std::uint64_t token, const CallResult& result, Moment now);
+  void on_resolve(const CallResult& result, Moment now);
+  void on_all_resolved(Moment now);
+  [[nodiscard]] Result<void> add_streams();
+  [[nodiscard]] Result<void> add_shards(const wire::StreamInfo& stream);
+  // Finds the streams that were deleted, or replaced by one with the same name. kNotFound if there
+  // is one, unless such streams are skipped.
+  [[nodiscard]] Result<void> drop_deleted();
+  // Takes the groups of the shards from resolved_.
+  void regroup();
+  void resolve_soon(Moment now);
+  // Requests the bounds of the shards, and their offsets at the start of the tail or of the window.
+  void locate(Moment now);
+  // The append time of the first record that the tail wants of a shard, if it starts by time.
+  [[nodiscard]] std::optional<TimeUs> start_time(const TailShard& shard) const;
+  // Sends one request for the shards: a bulk request, or else an ordinary one for a single shard.
+  enum class Asking : std::uint8_t { kBulk, kSingle };
+  void ask_offsets(std::vector<std::uint32_t> shards, Asking asking, Moment now);
+  // True if the shard's leader must confirm that the end is current.
+  [[nodiscard]] bool confirms_end(std::size_t shard) const;
+  void on_offsets(std::uint64_t token, const CallResult& result, Moment now);
+  void take_offsets(std::size_t shard, const wire::OffsetsReply& reply);
+  // Moves a start by event time back, so that it includes records whose timestamp was `lead` ahead
+  // of their append time. True if it moved.
+  bool allow_event_lead(TimeUs lead);
+  void on_all_located(Moment now);
+  void follow_up(Moment now);
+  // If the merge waits for a shard without batches: requests the closed time of that shard.
+  void ask_for_closing(Moment now);
+  // Fails the tail if it must reach an end and nothing has arrived for too long.
+  void watch_silence(Moment now);
+  [[nodiscard]] Result<TailPlace> start_of(std::size_t shard) const;
+  // kNotFound if the cursor names a shard that this tail does not read.
+  [[nodiscard]] Result<void> check_cursor();
+  void begin_reading(const std::vector<TailPlace>& starts, const std::vector<TailBounds>& ends);
+  // Indexes and schedules the shards, which have begun.
+  void begin_merge(Phase phase);
+  void prepare_time_cursors(const std::vector<TailBounds>& ends);
+  // Call after every change of a shard.
+  void refresh(TailShard& shard);
+  [[nodiscard]] MergeStep next_step() const;
+  // Where a cursor continues in the shard.
+  [[nodiscard]] TailPlace resume_place(const TailShard& shard) const;
+  // For kLast: searches the next window.
+  void search_last(Moment now);
+  [[nodiscard]] Result<void> count_batch(TailShard& shard);
+
+  // Opens the first batch of the shard. Skips it if no record in it can match.
+  [[nodiscard]] Result<void> open(TailShard& shard);
+  // Decompresses the first batch of the shard, and leaves it there.
+  [[nodiscard]] Result<BatchReader> open_reader(const TailShard& shard);
+  // Returns nothing after fail(), and at the end of the batch, which it then removes.
+  [[nodiscard]] std::optional<Tail::Item> take_record(Current& current);
+  // Returns nothing, and calls fail(), unless gaps may be skipped.
+  [[nodiscard]] std::optional<Tail::Item> take_gap(TailShard& shard);
+  // Returns the next matching record of the batch; null at its end.
+  [[nodiscard]] Result<const RecordView*> next_record(Current& current);
+  [[nodiscard]] ReadRecord show(const Current& current, const RecordView& record);
+
+  Options options_;
+  // Set if the tail starts by event time. The start in options_ is then an append time before it.
+  std::optional<TimeUs> event_since_;
+  TailShard::Settings settings_;
+  Phase phase_ = Phase::kStart;
+  bool resolving_ = false;
+  // While names are looked up: the streams of the first names_done_ names.
+  std::map<std::string, wire::StreamInfo, std::less<>> resolved_;
+  std::size_t resolved_shards_ = 0;
+  std::size_t names_done_ = 0;
+  std::size_t names_asked_ = 0;
+  std::optional<Moment> resolve_at_;
+  Backoff backoff_;
+  TailShards shards_;
+  TailMerge merge_{shards_};
+  // Only in a wide tail.
+  std::optional<TailGroups> groups_;
+  // The last OffsetsReply of each shard.
+  std::vector<TailBounds> bounds_;
+  // The offsets requests in flight, by token.
+  struct Locating {
+    std::vector<std::uint32_t> shards;
+    Asking asking = Asking::kSingle;
+  };
+  std::map<std::uint64_t, Locating> locating_;
+  std::uint32_t next_token_ = 0;
+  // True if the leaders have confirmed the ends. Then a position above the end is an error, and a
+  // tail may end there.
+  bool ends_confirmed_ = false;
+  // Shards of halted groups without another leader. Nobody can confirm their ends, and they get no
+  // more records.
+  std::set<std::size_t> halted_;
+  // Shards of deleted streams that are skipped.
+  std::set<std::size_t> deleted_;
+  // A shard whose offsets were not found, while the names are looked up again to learn why.
+  std::optional<std::pair<std::size_t, Error>> missing_;
+  // The start cursor. With a TimeCursor, cursor_ has its positions.
+  std::optional<TailPositions> cursor_;
+  std::optional<TimeCursor> time_cursor_;
+  // Its time for each shard, by the group that the shard had at the start.
+  std::vector<TimeUs> cursor_times_;
+  // For short_cursor(); empty if that returns offsets.
+  std::map<GroupId, CursorRange> cursor_ranges_;
+  // Before the merge has reached this time, no TimeCursor describes a start at offsets.
+  TimeUs time_cursor_from_ = std::numeric_limits<TimeUs>::min();
+  // The shards that may have returned records beyond the frontier of the merge: index and time.
+  std::map<std::uint32_t, TimeUs> ahead_;
+  std::optional<LastSearch> last_;
+  std::optional<Current> current_;
+  std::vector<FieldView> fields_;
+  // The memory of the batch or the counts that next() has returned last.
+  std::size_t shown_bytes_ = 0;
+  // Since when the merge waits for a shard from which nothing arrives.
+  std::optional<Moment> silent_since_;
+  // Records wait until this time is closed.
+  std::optional<TimeUs> close_target_;
+  std::vector<TailRequest> requests_;
+  bool wants_turn_ = false;
+  Moment next_wakeup_ = kMomentMax;
+  std::optional<Error> error_;
+};
+
+}  // namespace lignum::net

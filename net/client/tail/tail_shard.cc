@@ -1,0 +1,445 @@
+#include "net/client/tail/tail_shard.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/buggify.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+namespace {
+
+// A shard that moves is no trouble, unless it takes more attempts than this.
+constexpr int kQuietRedirectsMax = 6;
+// An empty answer that came sooner than this did not wait, though asked to.
+constexpr Moment kHastyAnswer = 50 * kMillisecond;
+constexpr Moment kHastyPause = 10 * kMillisecond;
+
+// The memory of the nodes of the maps, without the text of the values.
+std::size_t node_bytes_of(const Counts& counts) {
+  constexpr std::size_t kNodeBytes = 64;
+  std::size_t bytes = counts.records.size() * (kNodeBytes + sizeof(RecordGroup));
+  for (const auto& [group, numbers] : counts.numbers) {
+    bytes += sizeof group + sizeof numbers + (1 + numbers.rounded.size()) * kNodeBytes;
+  }
+  return bytes;
+}
+
+}  // namespace
+
+TailShard::TailShard(const Settings& settings, ShardKey key, std::string stream,
+                     std::uint32_t token_base, std::uint64_t seed)
+    : settings_(settings),
+      key_(key),
+      stream_(std::move(stream)),
+      index_(token_base - 1),
+      next_token_(static_cast<std::uint64_t>(token_base) << 32U),
+      backoff_(settings.backoff, seed) {}
+
+void TailShard::begin(const TailPlace& from, const std::optional<TailPlace>& end) {
+  position_ = from;
+  fetch_ = from.offset;
+  fetch_after_ = from.after;
+  entry_ = from.offset;
+  end_ = end ? std::optional(end->offset) : std::nullopt;
+  end_after_ = end ? end->after : std::nullopt;
+  bound_ = std::numeric_limits<TimeUs>::min();
+  finished_ = false;
+  quiet_ = false;
+  knows_next_time_ = false;
+  queue_.clear();
+  queued_bytes_ = 0;
+  gap_.reset();
+  counts_.reset();
+  poll_.reset();
+  close_.reset();
+  poll_at_.reset();
+  close_at_.reset();
+  check_end();
+}
+
+void TailShard::check_end() {
+  const bool past_end = end_ && fetch_ >= *end_;
+  // Time is counted in whole microseconds: what comes later than until - 1 is not before until.
+  const bool past_until = settings_.until && bound_ >= *settings_.until - 1;
+  finished_ = finished_ || past_end || past_until;
+}
+
+std::uint32_t TailShard::read_bytes() const {
+  if (buggify(Buggify::kNetShortRead)) return kReadBytesMin;
+  return static_cast<std::uint32_t>(
+      std::clamp<std::size_t>(settings_.buffer_bytes / 2, kReadBytesMin, kReadBytesMax));
+}
+
+TailRequest TailShard::read(Moment now, std::uint32_t wait_ms) {
+  TailRequest request{.token = next_token_++,
+                      .request = {},
+                      .shard = key_,
+                      .retry = Retry::kNever,
+                      .deadline = now + wait_ms * kMillisecond + kReadTimeout};
+  wire::ReadRequest& body = *request.request.mutable_read();
+  body.set_stream(key_.stream.value());
+  body.set_shard(key_.shard.value());
+  body.set_from_offset(fetch_.value());
+  if (fetch_after_) body.set_after_us(*fetch_after_);
+  body.set_bytes_max(read_bytes());
+  body.set_wait_ms(wait_ms);
+  describe_read(body);
+  return request;
+}
+
+void TailShard::describe_read(wire::ReadRequest& request) const {
+  if (settings_.level_mask != 0xFFFFFFFFU) request.set_level_mask(settings_.level_mask);
+  if (!settings_.query.empty()) request.set_query(settings_.query);
+  if (settings_.count) ask_to_count(*settings_.count, request);
+}
+
+void TailShard::ask_to_count(const CountBy& by, wire::ReadRequest& request) const {
+  const bool more = !by.second_field.empty() || !by.of.empty() || by.origin != 0;
+  wire::CountWish& wish = more ? *request.mutable_count_more() : *request.mutable_count();
+  wish.set_second_field(by.second_field);
+  wish.set_of(by.of);
+  wish.set_origin_us(by.origin);
+  wish.set_interval_us(by.interval);
+  wish.set_level(by.level);
+  wish.set_field(by.field);
+  if (end_) wish.set_below_offset(end_->value());
+  if (settings_.since) wish.set_since_us(*settings_.since);
+  if (settings_.until) wish.set_until_us(*settings_.until);
+}
+
+bool TailShard::wants_read() const {
+  if (finished_ || quiet_ || gap_ || counts_ || poll_) return false;
+  const std::size_t next =
+      std::clamp<std::size_t>(settings_.buffer_bytes / 2, kReadBytesMin, kReadBytesMax);
+  return queue_.empty() || queued_bytes_ + next <= settings_.buffer_bytes;
+}
+
+void TailShard::begin_bulk_read(std::uint64_t token, Moment now, wire::BulkShard& request) {
+  request.set_stream(key_.stream.value());
+  request.set_shard(key_.shard.value());
+  request.set_from_offset(fetch_.value());
+  if (fetch_after_) request.set_after_us(*fetch_after_);
+  if (end_) request.set_below_offset(end_->value());
+  request.set_knows_next_time(knows_next_time_);
+  poll_at_.reset();
+  poll_ = Read{.token = token, .from = fetch_, .sent = now};
+}
+
+bool TailShard::end_bulk_read(std::optional<std::uint64_t> token) {
+  if (!poll_ || poll_->token != token) return false;
+  poll_.reset();
+  return true;
+}
+
+TailShard::Effect TailShard::on_bulk_result(const wire::BulkResult& result, const Payload& payload,
+                                            TimeUs closed, Moment now) {
+  clear_trouble();
+  const Offset from = fetch_;
+  if (result.has_read() && take_reply(result.read(), payload) == Effect::kFailed) {
+    return Effect::kFailed;
+  }
+  if (result.unchanged()) raise_bound(closed);
+  if (result.has_next_time_us()) {
+    raise_bound(result.next_time_us() - 1);
+    knows_next_time_ = true;
+  }
+  // The node lags behind the end, or behind a watch.
+  if (fetch_ == from && !result.postponed()) poll_at_ = now + kHastyPause;
+  return Effect::kNone;
+}
+
+void TailShard::raise_bound(TimeUs time) {
+  bound_ = std::max(bound_, time);
+  check_end();
+}
+
+void TailShard::turn(Moment now, std::vector<TailRequest>& requests) {
+  wakeup_ = kMomentMax;
+  if (!wants_read()) {
+    return;
+  }
+  if (poll_at_ && now < *poll_at_) {
+    wakeup_ = *poll_at_;
+    return;
+  }
+  poll_at_.reset();
+  const bool waits = settings_.follow && !buggify(Buggify::kNetNoWait);
+  requests.push_back(read(now, waits ? kPollWaitMs : 0));
+  poll_ = Read{.token = requests.back().token, .from = fetch_, .sent = now};
+}
+
+void TailShard::ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests) {
+  if (finished_ || gap_ || close_ || bound_ >= target) {
+    return;
+  }
+  if (close_at_ && now < *close_at_) {
+    wakeup_ = std::min(wakeup_, *close_at_);
+    return;
+  }
+  close_at_.reset();
+  requests.push_back(read(now, kPollWaitMs));
+  requests.back().request.mutable_read()->set_close_us(target);
+  close_ = Read{.token = requests.back().token, .from = fetch_, .sent = now};
+}
+
+TailShard::Effect TailShard::on_reply(std::uint64_t token, const CallResult& result, Moment now) {
+  if (poll_ && poll_->token == token) {
+    const Read read = *poll_;
+    poll_.reset();
+    if (result.error) {
+      return on_trouble(*result.error, result.response, now, poll_at_);
+    }
+    const Effect effect = on_read(read, result);
+    // Also where nothing waits: a node that lags behind the end has nothing yet.
+    if (fetch_ == read.from && now - read.sent < kHastyAnswer) {
+      poll_at_ = now + kHastyPause;
+    }
+    return effect;
+  }
+  if (close_ && close_->token == token) {
+    const Read read = *close_;
+    close_.reset();
+    if (result.error) {
+      return on_trouble(*result.error, result.response, now, close_at_);
+    }
+    const Effect effect = on_read(read, result);
+    if (fetch_ == read.from && now - read.sent < kHastyAnswer) {
+      close_at_ = now + kHastyPause;
+    }
+    return effect;
+  }
+  return Effect::kNone;
+}
+
+TailShard::Effect TailShard::on_trouble(const Error& error, const wire::Response& response,
+                                        Moment now, std::optional<Moment>& retry) {
+  // What a read meets behind the end was not asked for.
+  if (finished_) {
+    return Effect::kNone;
+  }
+  if (error.code() == Errc::kTrimmed && response.failure().has_start_offset()) {
+    meet_gap(Offset(response.failure().start_offset()), error);
+    return Effect::kNone;
+  }
+  const bool unreadable = error.code() == Errc::kCorrupt || error.code() == Errc::kIo;
+  if (unreadable && response.failure().has_readable_offset()) {
+    meet_gap(Offset(response.failure().readable_offset()), error);
+    return Effect::kNone;
+  }
+  if (error.code() == Errc::kSkew) {
+    stalled_ = error;
+    retry = now + kSkewPause;
+    return Effect::kNone;
+  }
+  if (error.may_retry() || error.code() == Errc::kNotFound) {
+    const bool moves = static_cast<Errc>(response.failure().code()) == Errc::kNotFound &&
+                       response.failure().has_group();
+    if (!moves || ++redirects_ > kQuietRedirectsMax) stalled_ = error;
+    retry = now + std::max(backoff_.next(), wanted_pause(response));
+    return error.code() == Errc::kNotFound ? Effect::kStreamMayBeGone : Effect::kNone;
+  }
+  error_ = Error(error.code(), place_text() + ": " + error.message());
+  return Effect::kFailed;
+}
+
+void TailShard::meet_gap(Offset to, const Error& error) {
+  if (to <= fetch_ || gap_) {
+    return;
+  }
+  if (!mutant(Mutant::kTailJumpsAGap)) {
+    gap_ = Gap{.stream = stream_,
+               .stream_id = key_.stream,
+               .shard = key_.shard,
+               .from = fetch_,
+               .to = to,
+               .reason = error.code()};
+    gap_error_ = error;
+  }
+  fetch_ = to;
+  fetch_after_.reset();
+  entry_ = to;
+  knows_next_time_ = false;
+}
+
+void TailShard::clear_trouble() {
+  stalled_.reset();
+  redirects_ = 0;
+  backoff_.reset();
+}
+
+TailShard::Effect TailShard::on_read(const Read& read, const CallResult& result) {
+  clear_trouble();
+  // The other read was faster: what this one brings is known already.
+  if (read.from != fetch_ || finished_ || gap_) {
+    return Effect::kNone;
+  }
+  if (!result.response.has_read()) {
+    error_ = Error(Errc::kProtocol, place_text() + ": the answer to a read is none");
+    return Effect::kFailed;
+  }
+  return take_reply(result.response.read(), result.payload);
+}
+
+TailShard::Effect TailShard::take_reply(const wire::ReadReply& reply, const Payload& payload) {
+  const Offset from = fetch_;
+  knows_next_time_ = false;
+  if (const auto taken = take_batches(reply, payload); !taken) {
+    error_ = taken.error();
+    return Effect::kFailed;
+  }
+  const Offset next(reply.next_offset());
+  if (next < fetch_ || (next > fetch_ && !skips_allowed())) {
+    error_ = Error(Errc::kProtocol, place_text() + ": the node goes on at offset " +
+                                        std::to_string(next.value()) + " instead");
+    return Effect::kFailed;
+  }
+  fetch_ = next;
+  fetch_after_ = reply.has_next_after_us() ? std::optional(reply.next_after_us()) : std::nullopt;
+  // Batches were left out: the merge need not wait for them.
+  if (fetch_after_ && next > from) bound_ = std::max(bound_, *fetch_after_);
+  if (reply.next_offset() >= reply.watermark()) {
+    bound_ = std::max(bound_, reply.closed_time_us());
+  }
+  check_end();
+  return Effect::kNone;
+}
+
+Result<void> TailShard::take_batches(const wire::ReadReply& reply, const Payload& payload) {
+  std::size_t at = 0;
+  for (const wire::BatchInfo& info : reply.batches()) {
+    const Offset base(info.base_offset());
+    const Offset next = base + info.record_count();
+    if (info.bytes() > payload.size() - at || info.record_count() == 0 || next <= fetch_ ||
+        (base < fetch_ && fetch_ != entry_) || next > Offset(reply.next_offset())) {
+      return fail(Errc::kProtocol, place_text() + ": the node's list of batches makes no sense");
+    }
+    if (base > fetch_ && !skips_allowed()) {
+      return fail(Errc::kProtocol, place_text() + ": the node left out the records up to offset " +
+                                       std::to_string(base.value()));
+    }
+    if (info.append_time_us() <= bound_) {
+      return fail(Errc::kProtocol,
+                  place_text() + ": a batch is stamped before time that was closed");
+    }
+    bound_ = info.append_time_us();
+    fetch_ = next;
+    queued_bytes_ += info.bytes();
+    queue_.push_back({.bytes = payload.slice(at, info.bytes()),
+                      .base = base,
+                      .record_count = info.record_count(),
+                      .append_time = info.append_time_us(),
+                      .level_mask = info.level_mask()});
+    at += info.bytes();
+  }
+  if (reply.counts_bytes() == 0) return {};
+  if (reply.counts_bytes() > payload.size() - at) {
+    return fail(Errc::kProtocol, place_text() + ": the node's counts are cut off");
+  }
+  TRY_ASSIGN(counts, counts_of(payload.bytes().subspan(at, reply.counts_bytes())));
+  counts_bytes_ = reply.counts_bytes() + node_bytes_of(counts);
+  counts_ = std::make_unique<Counts>(std::move(counts));
+  return {};
+}
+
+void TailShard::drop_batches() {
+  for (Batch& batch : queue_) batch.bytes = {};
+  counts_.reset();
+}
+
+Counts TailShard::take_counts() {
+  CHECK(counts_ != nullptr);
+  Counts counts = std::move(*counts_);
+  counts_.reset();
+  counts.stream = stream_;
+  return counts;
+}
+
+TailShard::Batch TailShard::take() {
+  Batch batch = std::move(queue_.front());
+  queue_.pop_front();
+  queued_bytes_ -= batch.bytes.size();
+  return batch;
+}
+
+void TailShard::pass(const Batch& batch) {
+  const Offset past = batch.base + batch.record_count;
+  if (!end_ || past <= *end_) return advance(past, batch.append_time);
+  // The record before the end may lie in an earlier batch, with a time of its own.
+  position_ = {.offset = *end_, .after = batch.base < *end_ ? batch.append_time : end_after_};
+}
+
+void TailShard::clear_gap() {
+  CHECK(gap_.has_value());
+  position_ = {.offset = gap_->to};
+  gap_.reset();
+  check_end();
+}
+
+void TailShard::finish() {
+  finished_ = true;
+  fetch_ = position_.offset;
+  fetch_after_ = position_.after;
+  queue_.clear();
+  queued_bytes_ = 0;
+  gap_.reset();
+  stalled_.reset();
+  poll_.reset();
+  close_.reset();
+}
+
+TailPlace TailShard::resume_from() const {
+  const bool past_end = end_ && *end_ < fetch_;
+  const TailPlace fetched = past_end ? TailPlace{.offset = *end_, .after = end_after_}
+                                     : TailPlace{.offset = fetch_, .after = fetch_after_};
+  const bool queued = !queue_.empty() && !mutant(Mutant::kCursorSkipsWhatIsQueued);
+  const bool waiting = queued || gap_;
+  return waiting || fetched.offset < position_.offset ? position_ : fetched;
+}
+
+std::string TailShard::place_text() const {
+  return stream_ + "/" + std::to_string(key_.shard.value()) + " at offset " +
+         std::to_string(fetch_.value());
+}
+
+TailShard& TailShards::add(const TailShard::Settings& settings, ShardKey key, std::string stream,
+                           std::uint64_t seed) {
+  first_.try_emplace(key.stream.value(), shards_.size());
+  const auto token_base = static_cast<std::uint32_t>(shards_.size() + 1);
+  return shards_.emplace_back(settings, key, std::move(stream), token_base, seed + token_base);
+}
+
+TailShard* TailShards::find(ShardKey key) {
+  const auto first = first_.find(key.stream.value());
+  if (first == first_.end()) return nullptr;
+  const std::uint32_t lowest = shards_[first->second].key().shard.value();
+  const std::size_t index = first->second + (key.shard.value() - lowest);
+  return index < shards_.size() && shards_[index].key() == key ? &shards_[index] : nullptr;
+}
+
+std::vector<std::uint64_t> TailShards::stream_ids() const {
+  std::vector<std::uint64_t> ids;
+  ids.reserve(first_.size());
+  for (const auto& [id, index] : first_) ids.push_back(id);
+  return ids;
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,272 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <limits>
+#include <list>
+#include <memory>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+// A request of a tail. The reply comes back with the token.
+struct TailRequest {
+  std::uint64_t token;
+  wire::Request request;
+  std::optional<ShardKey> shard;
+  Retry retry = Retry::kNever;
+  Moment deadline;
+};
+
+// One shard of a tail. It fetches batches in advance, within its share of memory, and knows up to
+// which append time it has everything.
+//
+// Owned by TailReader, which merges the shards; does no input or output. At most two reads are in
+// flight. The *poll* fetches batches, and waits at the watermark while following. The *close* asks
+// the group to advance its closed time, because records of other shards wait for it. In a
+// wide tail, TailGroups sends both for many shards at once.
+//
+//     handed out | current and queued batches | fetched up to here | not fetched
+//                position()                                fetch_  : stamped later than bound()
+class TailShard {
+ public:
+  struct Settings {
+    // This shard's share of the tail's memory. One batch is always fetched, however large.
+    std::size_t buffer_bytes = std::size_t{1} << 20;
+    std::uint32_t level_mask = 0xFFFFFFFFU;
+    // TailOptions::query.
+    std::string query = {};
+    // If set, the nodes count the records, appended at or after `since`, and return the counts.
+    std::optional<CountBy> count = {};
+    std::optional<TimeUs> since = {};
+    bool follow = false;
+    std::optional<TimeUs> until;
+    Backoff::Options backoff;
+  };
+
+  struct Batch {
+    Payload bytes;
+    Offset base;
+    std::uint32_t record_count = 0;
+    TimeUs append_time = 0;
+    std::uint32_t level_mask = 0;
+  };
+
+  // The effect of a reply on the whole tail.
+  enum class Effect : std::uint8_t {
+    kNone,
+    kStreamMayBeGone,  // kNotFound: resolve the name again
+    kFailed,           // error() ends the tail
+  };
+
+  static constexpr std::uint32_t kPollWaitMs = 10'000;
+  // The time that a read may take on top of its wait.
+  static constexpr Moment kReadTimeout = 10 * kSecond;
+  // The pause before a node whose clock is behind is asked again.
+  static constexpr Moment kSkewPause = 200 * kMillisecond;
+  static constexpr std::uint32_t kReadBytesMax = 4U << 20;
+  static constexpr std::uint32_t kReadBytesMin = 64U << 10;
+
+  // `token_base`: the upper half of all tokens; one more than index().
+  TailShard(const Settings& settings, ShardKey key, std::string stream, std::uint32_t token_base,
+            std::uint64_t seed);
+
+  // Reads from `from` up to `end`, exclusive; without `end` for ever. Drops everything that was
+  // fetched before, and ignores replies to earlier requests.
+  void begin(const TailPlace& from, const std::optional<TailPlace>& end);
+
+  // Sends the poll if it is due and there is memory for its reply.
+  void turn(Moment now, std::vector<TailRequest>& requests);
+  // Asks the group to close the time up to `target`, because the merge waits for this shard.
+  void ask_close(TimeUs target, Moment now, std::vector<TailRequest>& requests);
+  [[nodiscard]] Effect on_reply(std::uint64_t token, const CallResult& result, Moment now);
+  [[nodiscard]] Moment next_wakeup() const { return wakeup_; }
+
+  // True if it has room for more batches, needs them, and has no poll in flight.
+  [[nodiscard]] bool wants_read() const;
+  // Set if the next poll must wait until this time.
+  [[nodiscard]] std::optional<Moment> pause_end() const { return poll_at_; }
+  // Sets the parts of a read that all shards of the tail share.
+  void describe_read(wire::ReadRequest& request) const;
+  // Makes the bulk read with this token its poll. Precondition: wants_read().
+  void begin_bulk_read(std::uint64_t token, Moment now, wire::BulkShard& request);
+  // The bulk read has ended. False if the shard does not wait for it any more.
+  [[nodiscard]] bool end_bulk_read(std::optional<std::uint64_t> token);
+  // Call after end_bulk_read() with a result that is not declined. `closed` is that of the reply.
+  [[nodiscard]] Effect on_bulk_result(const wire::BulkResult& result, const Payload& payload,
+                                      TimeUs closed, Moment now);
+  // No unfetched batch has an append time up to `time`.
+  void raise_bound(TimeUs time);
+  // A quiet shard has caught up and is not polled. Its bound is that of its group (TailGroups).
+  [[nodiscard]] bool quiet() const { return quiet_; }
+  void set_quiet(bool quiet) {
+    quiet_ = quiet;
+    poll_at_.reset();
+  }
+  // The group of its newest section, as far as the tail knows.
+  [[nodiscard]] GroupId group() const { return group_; }
+  void set_group(GroupId group) { group_ = group; }
+  // Its position in TailShards.
+  [[nodiscard]] std::uint32_t index() const { return index_; }
+  // The memory of its batches and counts.
+  [[nodiscard]] std::size_t queued_bytes() const {
+    return queued_bytes_ + queue_.size() * kQueueNodeBytes + (counts_ ? counts_bytes_ : 0);
+  }
+  // Frees the batches and counts of a tail that has failed. The cursor stays before them.
+  void drop_batches();
+
+  // Returns the first fetched batch, or null if no batch is fetched.
+  [[nodiscard]] const Batch* head() const { return queue_.empty() ? nullptr : &queue_.front(); }
+  [[nodiscard]] TimeUs last_queued_time() const { return queue_.back().append_time; }
+  // Removes and returns the first batch.
+  [[nodiscard]] Batch take();
+  // Called after everything before `offset` has been returned. The last of these records was
+  // appended at `after`.
+  void advance(Offset offset, TimeUs after) { position_ = {.offset = offset, .after = after}; }
+  // Called when no more records of `batch` will be returned. Moves the position after it, but not
+  // beyond the end.
+  void pass(const Batch& batch);
+  // Records before the next batch that no longer exist, or that the node cannot read. Only set if
+  // head() is null.
+  [[nodiscard]] const std::optional<Gap>& gap() const { return gap_; }
+  // The node's error for the gap.
+  [[nodiscard]] const Error& gap_error() const {
+    CHECK(gap_error_.has_value());
+    return *gap_error_;
+  }
+  void clear_gap();
+  // Counts that a node has returned. Nothing is fetched until they are taken.
+  [[nodiscard]] bool has_counts() const { return counts_ != nullptr; }
+  [[nodiscard]] Counts take_counts();
+  // True if nothing will be fetched after the queued batches.
+  [[nodiscard]] bool finished() const { return finished_; }
+  // Ends the shard and drops the queued batches.
+  void finish();
+  // All batches that are not fetched yet have later append times than this.
+  [[nodiscard]] TimeUs bound() const { return bound_; }
+  // The first offset that is not fetched yet.
+  [[nodiscard]] Offset fetched() const { return fetch_; }
+  // The first offset that has not been returned yet.
+  [[nodiscard]] Offset position() const { return position_.offset; }
+  [[nodiscard]] const TailPlace& place() const { return position_; }
+  // The position for a cursor. Skipped batches count as returned. Not valid while the records of a
+  // batch of this shard are being returned.
+  [[nodiscard]] TailPlace resume_from() const;
+  [[nodiscard]] std::optional<Offset> end() const { return end_; }
+
+  [[nodiscard]] ShardKey key() const { return key_; }
+  [[nodiscard]] const std::string& stream() const { return stream_; }
+  [[nodiscard]] const Error& error() const {
+    CHECK(error_.has_value());
+    return *error_;
+  }
+  // The problem that holds this shard up now, if there is one.
+  [[nodiscard]] const std::optional<Error>& stalled() const { return stalled_; }
+
+ private:
+  static constexpr std::size_t kQueueNodeBytes = sizeof(Batch) + 32;
+
+  struct Read {
+    std::uint64_t token;
+    Offset from;
+    Moment sent;
+  };
+
+  [[nodiscard]] TailRequest read(Moment now, std::uint32_t wait_ms);
+  [[nodiscard]] std::uint32_t read_bytes() const;
+  [[nodiscard]] Effect on_read(const Read& read, const CallResult& result);
+  [[nodiscard]] Effect take_reply(const wire::ReadReply& reply, const Payload& payload);
+  void clear_trouble();
+  [[nodiscard]] Effect on_trouble(const Error& error, const wire::Response& response, Moment now,
+                                  std::optional<Moment>& retry);
+  // Handles a node's reply that it cannot return the records before `to`.
+  void meet_gap(Offset to, const Error& error);
+  [[nodiscard]] Result<void> take_batches(const wire::ReadReply& reply, const Payload& payload);
+  void check_end();
+  void ask_to_count(const CountBy& by, wire::ReadRequest& request) const;
+  // True if the reply may omit batches, which is right only with a filter or if they are counted.
+  [[nodiscard]] bool skips_allowed() const {
+    return settings_.level_mask != 0xFFFFFFFFU || !settings_.query.empty() || settings_.count;
+  }
+  [[nodiscard]] std::string place_text() const;
+
+  const Settings& settings_;
+  const ShardKey key_;
+  const std::string stream_;
+  const std::uint32_t index_;
+  GroupId group_;
+  std::uint64_t next_token_;
+  Backoff backoff_;
+  TailPlace position_;
+  Offset fetch_;
+  // Append time of the record before fetch_.
+  std::optional<TimeUs> fetch_after_;
+  // Where reading started, or continued after a gap. Only there may a batch begin before the
+  // requested offset.
+  Offset entry_;
+  std::optional<Offset> end_;
+  std::optional<TimeUs> end_after_;
+  TimeUs bound_ = std::numeric_limits<TimeUs>::min();
+  bool finished_ = false;
+  bool quiet_ = false;
+  // bound_ is just before the append time of the first unfetched batch.
+  bool knows_next_time_ = false;
+  // A list, because an empty deque takes 600 bytes, and most shards of a wide tail are empty.
+  std::list<Batch> queue_;
+  std::size_t queued_bytes_ = 0;
+  std::optional<Gap> gap_;
+  std::optional<Error> gap_error_;
+  std::unique_ptr<Counts> counts_;
+  std::size_t counts_bytes_ = 0;
+  std::optional<Read> poll_;
+  std::optional<Read> close_;
+  std::optional<Moment> poll_at_;
+  std::optional<Moment> close_at_;
+  Moment wakeup_ = kMomentMax;
+  std::optional<Error> stalled_;
+  // Replies in a row that have said that the shard has moved.
+  int redirects_ = 0;
+  std::optional<Error> error_;
+};
+
+// The shards of a tail, in the order in which they were added. References to them stay valid.
+class TailShards {
+ public:
+  // The shards of a stream must be added one after the other, with consecutive numbers.
+  TailShard& add(const TailShard::Settings& settings, ShardKey key, std::string stream,
+                 std::uint64_t seed);
+  // Null if the tail does not read this shard.
+  [[nodiscard]] TailShard* find(ShardKey key);
+  [[nodiscard]] bool contains(StreamId stream) const { return first_.contains(stream.value()); }
+  // In no particular order.
+  [[nodiscard]] std::vector<std::uint64_t> stream_ids() const;
+
+  [[nodiscard]] std::size_t size() const { return shards_.size(); }
+  [[nodiscard]] TailShard& operator[](std::size_t index) { return shards_.at(index); }
+  [[nodiscard]] const TailShard& operator[](std::size_t index) const { return shards_.at(index); }
+  [[nodiscard]] auto begin() { return shards_.begin(); }
+  [[nodiscard]] auto end() { return shards_.end(); }
+  [[nodiscard]] auto begin() const { return shards_.begin(); }
+  [[nodiscard]] auto end() const { return shards_.end(); }
+
+ private:
+  std::deque<TailShard> shards_;
+  // The index of the first shard of each stream, by its id.
+  std::unordered_map<std::uint64_t, std::size_t> first_;
+};
+
+}  // namespace lignum::net

@@ -1,0 +1,642 @@
+// How a tail finds its places: names, bounds, the kinds of TailStart (declared in tail_reader.h).
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_merge.h"
+#include "net/client/tail/tail_reader.h"
+#include "net/client/tail/tail_shard.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/message.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+// A start by event time allows for clocks that are this far ahead. Only shards with a larger lead
+// cost a second round of requests.
+constexpr TimeUs kUsualEventLead = TimeUs{60} * 1'000'000;
+
+namespace {
+
+// Tokens of the tail's own requests have an empty upper half.
+constexpr std::uint64_t kResolveToken = 0xFFFFFFFFU;
+
+}  // namespace
+
+Result<void> TailReader::check_options() const {
+  const TailOptions& tail = options_.tail;
+  if (tail.streams.empty()) {
+    return lignum::fail(Errc::kInvalidArgument, "a tail needs at least one stream");
+  }
+  if (tail.shard && tail.streams.size() != 1) {
+    return lignum::fail(Errc::kInvalidArgument, "one shard can be read of one stream only");
+  }
+  if (tail.level_mask == 0) {
+    return lignum::fail(Errc::kInvalidArgument, "the level filter lets nothing through");
+  }
+  if (tail.start.kind == TailStart::Kind::kOffset && !tail.shard) {
+    return lignum::fail(Errc::kInvalidArgument, "an offset is a place in one shard: name it");
+  }
+  if (tail.start.kind == TailStart::Kind::kLast && tail.start.count > kLastMax) {
+    return lignum::fail(Errc::kTooLarge, "at most the last " + std::to_string(kLastMax) +
+                                             " records can be asked for");
+  }
+  if (tail.count && (tail.follow || tail.start.kind == TailStart::Kind::kLast)) {
+    return lignum::fail(
+        Errc::kInvalidArgument,
+        "nodes count what is there now; a tail that follows, or starts with the last "
+        "records, cannot be counted");
+  }
+  if (tail.count && tail.filter && tail.query.empty()) {
+    return lignum::fail(Errc::kInvalidArgument, "nodes can count only with a query as the filter");
+  }
+  return {};
+}
+
+Result<void> TailReader::parse_start() {
+  const TailStart& start = options_.tail.start;
+  if (start.kind != TailStart::Kind::kCursor) return {};
+  if (is_time_cursor(start.cursor)) {
+    TRY_ASSIGN(cursor, parse_time_cursor(start.cursor));
+    cursor_ = cursor.positions;
+    time_cursor_ = std::move(cursor);
+    return {};
+  }
+  TRY_ASSIGN(positions, parse_cursor(start.cursor));
+  cursor_ = std::move(positions);
+  return {};
+}
+
+void TailReader::send_resolve(Moment now) {
+  if (phase_ == Phase::kStart) {
+    if (const auto parsed = parse_start(); !parsed) {
+      fail(parsed.error());
+      return;
+    }
+    phase_ = Phase::kResolving;
+  }
+  resolving_ = true;
+  resolved_.clear();
+  resolved_shards_ = 0;
+  names_done_ = 0;
+  send_names(now);
+}
+
+void TailReader::send_names(Moment now) {
+  TailRequest request{.token = kResolveToken,
+                      .request = {},
+                      .shard = std::nullopt,
+                      .retry = Retry::kIdempotent,
+                      .deadline = now + options_.request_timeout};
+  wire::ResolveRequest& body = *request.request.mutable_resolve();
+  std::size_t bytes = 0;
+  for (const std::string& name : std::span(options_.tail.streams).subspan(names_done_)) {
+    bytes += name.size();
+    if (body.names_size() == kNamesMax || (body.names_size() > 0 && bytes > kNamesBytesMax)) {
+      break;
+    }
+    body.add_names(name);
+  }
+  names_asked_ = static_cast<std::size_t>(body.names_size());
+  requests_.push_back(std::move(request));
+}
+
+void TailReader::on_own_reply(std::uint64_t token, const CallResult& result, Moment now) {
+  if (token == kResolveToken) {
+    on_resolve(result, now);
+    return;
+  }
+  on_offsets(token, result, now);
+}
+
+void TailReader::on_resolve(const CallResult& result, Moment now) {
+  if (result.error || !result.response.has_resolve()) {
+    resolving_ = false;
+    // Once the tail runs, its reads say themselves whether the cluster can be reached.
+    if (phase_ == Phase::kResolving || missing_) {
+      fail(result.error.value_or(Error(Errc::kProtocol, "the answer to a resolve is none")));
+    }
+    return;
+  }
+  const wire::ResolveReply& reply = result.response.resolve();
+  if (reply.names_left() >= names_asked_) {
+    fail(Error(Errc::kProtocol, "the answer to a resolve looked up no name"));
+    return;
+  }
+  for (const wire::StreamInfo& stream : reply.streams()) {
+    resolved_.insert_or_assign(stream.name(), stream);
+    resolved_shards_ += static_cast<std::size_t>(stream.shards_size());
+  }
+  if (!report_memory()) return;
+  names_done_ += names_asked_ - reply.names_left();
+  if (names_done_ < options_.tail.streams.size()) {
+    send_names(now);
+    return;
+  }
+  on_all_resolved(now);
+  resolving_ = false;
+  resolved_.clear();
+}
+
+void TailReader::on_all_resolved(Moment now) {
+  if (phase_ != Phase::kResolving) {
+    if (const auto alive = drop_deleted(); !alive) return fail(alive.error());
+    regroup();
+    if (const auto missing = std::exchange(missing_, std::nullopt)) {
+      deleted_.contains(missing->first) ? locate(now) : fail(missing->second);
+    }
+    return;
+  }
+  if (const auto added = add_streams(); !added) return fail(added.error());
+  const TailOptions& tail = options_.tail;
+  settings_ = {.buffer_bytes = tail.buffer_bytes_max / std::max<std::size_t>(1, shards_.size()),
+               .level_mask = tail.level_mask,
+               .query = tail.query,
+               .count = tail.count,
+               .follow = false,
+               .until = tail.until,
+               .backoff = options_.backoff};
+  if (tail.start.kind == TailStart::Kind::kTime) {
+    settings_.since = tail.start.time;
+    if (tail.start.by_event_time) event_since_ = tail.start.time;
+    allow_event_lead(kUsualEventLead);
+  }
+  if (shards_.size() > options_.narrow_shards_max) {
+    groups_.emplace(shards_, merge_,
+                    TailGroups::Options{.buffer_bytes_max = tail.buffer_bytes_max,
+                                        .until = tail.until,
+                                        .backoff = options_.backoff,
+                                        .seed = options_.seed});
+  }
+  if (time_cursor_) {
+    // The cursor has a position in the newest stream that its tail read. Newer ones are read whole.
+    const TailPositions& positions = time_cursor_->positions;
+    for (const TailShard& shard : shards_) {
+      const bool is_new =
+          !positions.empty() && shard.key().stream > positions.rbegin()->first.stream;
+      cursor_times_.push_back(is_new ? 0 : time_cursor_->time_of(shard.group()));
+    }
+  }
+  // Who follows will see what a new leader does not know yet; the others would end before it.
+  ends_confirmed_ = !tail.follow;
+  locate(now);
+}
+
+Result<void> TailReader::add_streams() {
+  std::size_t shards = 0;
+  for (const auto& [name, stream] : resolved_) {
+    shards += static_cast<std::size_t>(stream.shards_size());
+  }
+  if (shards > kShardsMax) {
+    return lignum::fail(Errc::kTooLarge,
+                        std::to_string(resolved_.size()) + " streams with " +
+                            std::to_string(shards) + " shards match, but one read covers at most " +
+                            std::to_string(kShardsMax) + " shards; use a narrower pattern");
+  }
+  for (const std::string& name : options_.tail.streams) {
+    const auto found = resolved_.find(name);
+    if (found != resolved_.end()) {
+      TRY(add_shards(found->second));
+    } else if (!options_.tail.skip_deleted) {
+      return lignum::fail(Errc::kNotFound, "stream '" + name + "' does not exist");
+    }
+  }
+  return {};
+}
+
+Result<void> TailReader::add_shards(const wire::StreamInfo& stream) {
+  const StreamId id(stream.id());
+  if (shards_.contains(id)) {
+    return lignum::fail(Errc::kInvalidArgument, "stream '" + stream.name() + "' is named twice");
+  }
+  for (int i = 0; i < stream.shards_size(); ++i) {
+    const ShardNumber number(static_cast<std::uint32_t>(i));
+    if (options_.tail.shard && *options_.tail.shard != number) continue;
+    shards_.add(settings_, {.stream = id, .shard = number}, stream.name(), options_.seed)
+        .set_group(GroupId(stream.shards(i).group()));
+  }
+  if (!shards_.contains(id)) {
+    return lignum::fail(Errc::kNotFound, "stream '" + stream.name() + "' has no such shard");
+  }
+  return {};
+}
+
+Result<void> TailReader::drop_deleted() {
+  for (TailShard& shard : shards_) {
+    const auto found = resolved_.find(shard.stream());
+    if (found != resolved_.end() && StreamId(found->second.id()) == shard.key().stream) continue;
+    if (!options_.tail.skip_deleted) {
+      return lignum::fail(Errc::kNotFound,
+                          "stream '" + shard.stream() + "' was deleted while it was read");
+    }
+    deleted_.insert(shard.index());
+    if (phase_ == Phase::kLocating) continue;
+    shard.finish();
+    refresh(shard);
+  }
+  return {};
+}
+
+void TailReader::regroup() {
+  if (!groups_) return;
+  for (const auto& [name, stream] : resolved_) {
+    for (const wire::ShardPlacement& placement : stream.shards()) {
+      TailShard* const shard =
+          shards_.find({.stream = StreamId(stream.id()), .shard = ShardNumber(placement.shard())});
+      if (shard != nullptr) groups_->regroup(*shard, GroupId(placement.group()));
+    }
+  }
+}
+
+std::optional<TimeUs> TailReader::start_time(const TailShard& shard) const {
+  const TailStart& start = options_.tail.start;
+  if (start.kind == TailStart::Kind::kTime) return start.time;
+  if (!time_cursor_ || time_cursor_->positions.contains(shard.key())) return std::nullopt;
+  return cursor_times_.at(shard.index()) + 1;
+}
+
+void TailReader::locate(Moment now) {
+  phase_ = Phase::kLocating;
+  silent_since_.reset();
+  locating_.clear();
+  bounds_ = last_ ? last_->ends() : std::vector<TailBounds>(shards_.size());
+  std::map<std::pair<GroupId, std::optional<TimeUs>>, std::vector<std::uint32_t>> by_group;
+  for (const TailShard& shard : shards_) {
+    const std::uint32_t index = shard.index();
+    if (deleted_.contains(index)) {
+      TailBounds& bounds = bounds_.at(index);
+      bounds.start = bounds.at = bounds.watermark;
+      continue;
+    }
+    if (last_ && !last_->may_be_in_window(index)) continue;
+    if (!groups_) {
+      ask_offsets({index}, Asking::kSingle, now);
+      continue;
+    }
+    std::vector<std::uint32_t>& together = by_group[{shard.group(), start_time(shard)}];
+    together.push_back(index);
+    if (together.size() == kBulkShardsMax) {
+      ask_offsets(std::exchange(together, {}), Asking::kBulk, now);
+    }
+  }
+  for (auto& [group, together] : by_group) {
+    if (!together.empty()) ask_offsets(std::move(together), Asking::kBulk, now);
+  }
+  if (locating_.empty()) on_all_located(now);
+}
+
+bool TailReader::confirms_end(std::size_t shard) const {
+  // Also in each round of the search for the last records: a node that lacks some of them would
+  // name a place that is too far back, and older records would count as the last ones.
+  return ends_confirmed_ && !halted_.contains(shard);
+}
+
+void TailReader::ask_offsets(std::vector<std::uint32_t> shards, Asking asking, Moment now) {
+  const TailShard& first = shards_[shards.front()];
+  next_token_ = (next_token_ + 1) % kResolveToken;
+  TailRequest request{.token = next_token_,
+                      .request = {},
+                      .shard = std::nullopt,
+                      .retry = Retry::kIdempotent,
+                      .deadline = now + options_.request_timeout};
+  wire::OffsetsRequest body;
+  if (const auto at = last_ ? last_->window_start() : start_time(first)) body.set_at_us(*at);
+  body.set_linearizable(confirms_end(first.index()));
+  if (asking == Asking::kSingle) {
+    request.shard = first.key();
+    body.set_stream(first.key().stream.value());
+    body.set_shard(first.key().shard.value());
+    *request.request.mutable_offsets() = std::move(body);
+  } else {
+    wire::BulkRequest& bulk = *request.request.mutable_bulk();
+    bulk.set_group(first.group().value());
+    *bulk.mutable_offsets() = std::move(body);
+    for (const std::uint32_t index : shards) {
+      wire::BulkShard& shard = *bulk.add_shards();
+      shard.set_stream(shards_[index].key().stream.value());
+      shard.set_shard(shards_[index].key().shard.value());
+    }
+  }
+  locating_.emplace(request.token, Locating{.shards = std::move(shards), .asking = asking});
+  requests_.push_back(std::move(request));
+}
+
+void TailReader::on_offsets(std::uint64_t token, const CallResult& result, Moment now) {
+  auto asked = locating_.extract(token);
+  if (asked.empty()) return;
+  auto& [shards, asking] = asked.mapped();
+  if (result.error && result.error->code() == Errc::kHalted && confirms_end(shards.front())) {
+    // What can still be read there is served.
+    halted_.insert(shards.begin(), shards.end());
+    return ask_offsets(std::move(shards), asking, now);
+  }
+  if (result.error && result.error->code() == Errc::kNotFound && options_.tail.skip_deleted) {
+    missing_.emplace(shards.front(), *result.error);
+    locating_.clear();
+    if (!resolving_) send_resolve(now);
+    return;
+  }
+  const auto& results = result.response.bulk().results();
+  const bool complete = asking == Asking::kSingle ? result.response.has_offsets()
+                                                  : std::cmp_equal(results.size(), shards.size());
+  if (result.error || !complete) {
+    fail(result.error.value_or(Error(Errc::kProtocol, "the answer to an offsets request is none")));
+    return;
+  }
+  if (asking == Asking::kSingle) take_offsets(shards.front(), result.response.offsets());
+  auto index = shards.begin();
+  for (const wire::BulkResult& each : results) {
+    if (each.has_offsets()) {
+      take_offsets(*index, each.offsets());
+    } else {
+      // Another group has it, or had its older records; that group may confirm its end.
+      halted_.erase(*index);
+      ask_offsets({*index}, Asking::kSingle, now);
+    }
+    ++index;
+  }
+  if (locating_.empty()) on_all_located(now);
+}
+
+void TailReader::take_offsets(std::size_t shard, const wire::OffsetsReply& reply) {
+  TailBounds& bounds = bounds_.at(shard);
+  bounds = {.start = Offset(reply.start_offset()),
+            .watermark = Offset(reply.watermark()),
+            .at = Offset(reply.has_offset() ? reply.offset() : reply.watermark()),
+            .closed = reply.closed_time_us(),
+            .event_lead = reply.event_lead_us()};
+  if (reply.has_watermark_after_us()) bounds.last_append = reply.watermark_after_us();
+  if (reply.has_offset_time_us()) bounds.at_time = reply.offset_time_us();
+}
+
+bool TailReader::allow_event_lead(TimeUs lead) {
+  if (!event_since_) return false;
+  const TimeUs since = *event_since_ > lead ? *event_since_ - lead : 0;
+  if (since >= options_.tail.start.time) return false;
+  settings_.since = options_.tail.start.time = since;
+  return true;
+}
+
+void TailReader::on_all_located(Moment now) {
+  TimeUs lead = 0;
+  for (const TailBounds& bounds : bounds_) lead = std::max(lead, bounds.event_lead);
+  if (allow_event_lead(lead)) return locate(now);
+  if (options_.tail.start.kind == TailStart::Kind::kLast) {
+    search_last(now);
+    return;
+  }
+  // A TimeCursor does not say which streams it belongs to.
+  if (cursor_ && !time_cursor_) {
+    if (const auto checked = check_cursor(); !checked) {
+      fail(checked.error());
+      return;
+    }
+  }
+  std::vector<TailPlace> starts;
+  for (std::size_t i = 0; i < shards_.size(); ++i) {
+    const auto start = start_of(i);
+    const bool above = !start && (start.error().code() == Errc::kOffsetOutOfRange ||
+                                  start.error().code() == Errc::kOtherHistory);
+    if (above && !ends_confirmed_) {
+      // A new leader may not know yet what the last one had committed.
+      ends_confirmed_ = true;
+      locate(now);
+      return;
+    }
+    if (!start) {
+      fail(start.error());
+      return;
+    }
+    starts.push_back(*start);
+  }
+  begin_reading(starts, bounds_);
+}
+
+Result<void> TailReader::check_cursor() {
+  CHECK(cursor_.has_value());
+  for (const auto& [key, offset] : *cursor_) {
+    const bool known = shards_.find(key) != nullptr;
+    // A tail narrowed to one shard may go on from a cursor of the whole stream.
+    const bool other_shard = shards_.contains(key.stream);
+    if (!known && !(other_shard && options_.tail.shard)) {
+      return lignum::fail(Errc::kNotFound,
+                          "the cursor belongs to stream id " + std::to_string(key.stream.value()) +
+                              " shard " + std::to_string(key.shard.value()) +
+                              ", which is not among the streams named: it was deleted, or the "
+                              "cursor is of another stream");
+    }
+  }
+  return {};
+}
+
+Result<TailPlace> TailReader::start_of(std::size_t shard) const {
+  const TailBounds& bounds = bounds_.at(shard);
+  if (deleted_.contains(shard)) return TailPlace{.offset = bounds.watermark};
+  const TailStart& start = options_.tail.start;
+  switch (start.kind) {
+    case TailStart::Kind::kEarliest:
+      return TailPlace{.offset = bounds.start};
+    case TailStart::Kind::kLatest:
+    case TailStart::Kind::kLast:
+      return TailPlace{.offset = bounds.watermark};
+    case TailStart::Kind::kTime:
+      return TailPlace{.offset = bounds.at};
+    case TailStart::Kind::kOffset:
+    case TailStart::Kind::kCursor:
+      break;
+  }
+  if (const auto since = start_time(shards_[shard])) {
+    // If the record before is deleted, it may have been appended after the cursor. Reading from
+    // offset 0 then reports all deleted records as a gap.
+    const bool may_lack = bounds.at == bounds.start && bounds.last_append >= since;
+    return TailPlace{.offset = may_lack ? Offset(0) : bounds.at};
+  }
+  TailPlace wanted{.offset = start.offset};
+  if (start.kind == TailStart::Kind::kCursor) {
+    CHECK(cursor_.has_value());
+    const auto found = cursor_->find(shards_[shard].key());
+    wanted = found == cursor_->end() ? TailPlace{.offset = bounds.start} : found->second;
+  }
+  const auto place = [&] {
+    return "offset " + std::to_string(wanted.offset.value()) + " of " + shards_[shard].stream() +
+           "/" + std::to_string(shards_[shard].key().shard.value());
+  };
+  if (wanted.offset > bounds.watermark && !wanted.after) {
+    return lignum::fail(Errc::kOffsetOutOfRange, place() + " lies above its end, " +
+                                                     std::to_string(bounds.watermark.value()));
+  }
+  // Where nothing is left to read no node compares.
+  const bool other_end = wanted.offset == bounds.watermark && wanted.after && bounds.last_append &&
+                         wanted.after != bounds.last_append;
+  if (wanted.offset > bounds.watermark || other_end) {
+    return lignum::fail(Errc::kOtherHistory,
+                        place() +
+                            ": the log is another one than the cursor's, it was put back to an "
+                            "earlier state since");
+  }
+  return wanted;
+}
+
+void TailReader::begin_reading(const std::vector<TailPlace>& starts,
+                               const std::vector<TailBounds>& ends) {
+  // In a wide tail the watches wait, not the reads.
+  settings_.follow = options_.tail.follow && !groups_;
+  for (std::size_t i = 0; i < shards_.size(); ++i) {
+    const TailPlace end{.offset = ends.at(i).watermark, .after = ends.at(i).last_append};
+    const bool at_end = starts.at(i).offset == end.offset && !starts.at(i).after;
+    shards_[i].begin(at_end ? end : starts.at(i),
+                     options_.tail.follow ? std::nullopt : std::optional(end));
+    // With the time of its first record, a shard is not read before the merge needs it.
+    const std::optional<TimeUs>& first = ends.at(i).at_time;
+    if (groups_ && first && starts.at(i).offset == ends.at(i).at)
+      shards_[i].raise_bound(*first - 1);
+  }
+  if (shards_.size() > options_.offset_cursor_shards_max) prepare_time_cursors(ends);
+  begin_merge(Phase::kReading);
+}
+
+void TailReader::begin_merge(Phase phase) {
+  phase_ = phase;
+  merge_.begin(settings_.until);
+  if (groups_) groups_->begin(phase == Phase::kReading && options_.tail.follow);
+}
+
+namespace {
+
+// The append time after which a tail begins, if its start names one. `end` is the closed time.
+std::optional<TimeUs> time_before(const TailStart& start, TimeUs end) {
+  if (start.kind == TailStart::Kind::kLatest) return end;
+  if (start.kind == TailStart::Kind::kTime) return start.time - 1;
+  return std::nullopt;
+}
+
+}  // namespace
+
+void TailReader::prepare_time_cursors(const std::vector<TailBounds>& ends) {
+  constexpr TimeUs kNever = std::numeric_limits<TimeUs>::max();
+  const TailOptions& tail = options_.tail;
+  // Its position tells a later tail which streams are new.
+  ahead_[std::ranges::max_element(shards_, {}, &TailShard::key)->index()] = kNever;
+  for (const TailShard& shard : shards_) {
+    // The records of a new stream may be older than the start cursor.
+    const std::optional<TimeUs>& first = ends.at(shard.index()).at_time;
+    if (time_cursor_ && first && *first <= time_cursor_->time_of(shard.group())) {
+      ahead_.emplace(shard.index(), time_cursor_->time_of(shard.group()) + 1);
+    }
+    const TimeUs closed = ends.at(shard.index()).closed;
+    TimeUs& most =
+        cursor_ranges_.try_emplace(shard.group(), CursorRange{.most = closed}).first->second.most;
+    most = std::min(most, closed);
+  }
+  for (auto& [group, range] : cursor_ranges_) {
+    range.least = time_before(tail.start, range.most).value_or(range.least);
+    if (time_cursor_) range.least = time_cursor_->time_of(group);
+    if (last_) {
+      const TimeUs first = last_->first_time().value_or(tail.until.value_or(kNever));
+      range.least = std::min(range.most, first - 1);
+    }
+    range.least = std::max<TimeUs>(range.least, 0);
+    if (tail.follow) range.most = kNever - 1;
+  }
+  if (!cursor_) return;
+  for (const auto& [key, place] : *cursor_) {
+    const TailShard* const shard = shards_.find(key);
+    if (shard == nullptr) continue;
+    if (time_cursor_) {
+      const TimeUs later = cursor_times_.at(shard->index()) + 1;
+      ahead_.emplace(shard->index(), std::max(later, place.after.value_or(later)));
+    } else if (place.after) {
+      time_cursor_from_ = std::max(time_cursor_from_, *place.after);
+    }
+  }
+}
+
+void TailReader::search_last(Moment now) {
+  if (!last_) {
+    TimeUs newest = 0;
+    for (const TailBounds& bounds : bounds_) {
+      newest = std::max(newest, bounds.closed);
+    }
+    newest = std::min(newest, options_.tail.until.value_or(newest));
+    last_.emplace(options_.tail.start.count, bounds_, newest);
+    locate(now);
+    return;
+  }
+  if (last_->on_window(bounds_) == LastSearch::Verdict::kAskAgain) {
+    locate(now);
+    return;
+  }
+  for (std::size_t i = 0; i < shards_.size(); ++i) {
+    shards_[i].begin({.offset = last_->scan_start(i)}, TailPlace{.offset = last_->end(i)});
+  }
+  begin_merge(Phase::kScanning);
+}
+
+void TailReader::scan(Moment now) {
+  if (phase_ != Phase::kScanning) return;
+  while (true) {
+    if (error_) return;
+    const MergeStep step = next_step();
+    if (step.kind == MergeStep::Kind::kBlocked) {
+      return;
+    }
+    if (step.kind == MergeStep::Kind::kDone) {
+      break;
+    }
+    if (step.kind == MergeStep::Kind::kGap) {
+      // Records that were trimmed meanwhile are no longer among the last.
+      if (const auto gap = step.shard->gap(); gap && gap->reason != Errc::kTrimmed) {
+        last_->on_unreadable(step.shard->index(), gap->from);
+      }
+      step.shard->clear_gap();
+      wants_turn_ = true;
+      refresh(*step.shard);
+    } else if (const auto counted = count_batch(*step.shard); !counted) {
+      fail(counted.error());
+      return;
+    }
+  }
+  wants_turn_ = true;
+  if (const auto found = last_->on_scanned()) {
+    // Where the scan ended at `until`, the cursor must not lie behind it.
+    std::vector<TailPlace> starts;
+    starts.reserve(shards_.size());
+    for (std::size_t i = 0; i < shards_.size(); ++i) {
+      starts.push_back({.offset = std::min(found->at(i), shards_[i].resume_from().offset)});
+    }
+    begin_reading(starts, last_->ends());
+  } else {
+    locate(now);
+  }
+}
+
+Result<void> TailReader::count_batch(TailShard& shard) {
+  CHECK(last_.has_value());
+  TRY(open(shard));
+  while (current_) {
+    TRY_ASSIGN(record, next_record(*current_));
+    if (record == nullptr) {
+      current_.reset();
+    } else {
+      last_->on_record(shard.index(), record->offset, current_->batch.append_time);
+    }
+  }
+  return {};
+}
+
+}  // namespace lignum::net

@@ -1,0 +1,50 @@
+#include "net/wire/cluster_lineage.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "raft/base/check.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+
+namespace {
+
+constexpr std::size_t kClusterIdBytes = 16;
+constexpr std::size_t kFamilyBytes = 6;
+constexpr std::string_view kRestoredMark = "LGN";
+constexpr std::size_t kRestoredTimeAt = kFamilyBytes + kRestoredMark.size();
+
+// 0 for a cluster that has replaced none.
+TimeUs restored_at(std::string_view id) {
+  if (id.substr(kFamilyBytes, kRestoredMark.size()) != kRestoredMark) return 0;
+  TimeUs time = 0;
+  for (const char byte : id.substr(kRestoredTimeAt)) {
+    time = time * 256 + static_cast<unsigned char>(byte);
+  }
+  return time;
+}
+
+}  // namespace
+
+std::string successor_id(std::string_view old, TimeUs now) {
+  CHECK(old.size() == kClusterIdBytes);
+  std::string id(old.substr(0, kFamilyBytes));
+  id += kRestoredMark;
+  id.resize(kClusterIdBytes);
+  TimeUs time = std::max(now, restored_at(old) + 1);
+  for (std::size_t i = kClusterIdBytes; i > kRestoredTimeAt; --i, time /= 256) {
+    id[i - 1] = static_cast<char>(time % 256);
+  }
+  return id;
+}
+
+bool replaces(std::string_view newer, std::string_view older) {
+  return newer.size() == kClusterIdBytes && older.size() == kClusterIdBytes &&
+         newer.starts_with(older.substr(0, kFamilyBytes)) &&
+         restored_at(newer) > restored_at(older);
+}
+
+}  // namespace lignum::net

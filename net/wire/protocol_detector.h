@@ -1,0 +1,77 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "net/wire/session.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+
+namespace lignum::net {
+
+// The session of a connection before it is known who connected: reads the first bytes, then creates
+// the session for them and passes them on to it.
+class Door final : public Session {
+ public:
+  // Creates the session for a connection that begins with these bytes, at least one. Returns null
+  // if more are needed to decide; with kFirstReadBytes it must decide. Not called again after that.
+  using Decide = std::move_only_function<std::unique_ptr<Session>(Bytes first)>;
+
+  // A hello is below 200 bytes, and requests may follow it in the same read.
+  static constexpr std::size_t kFirstReadBytes = 1024;
+
+  explicit Door(Decide decide) : decide_(std::move(decide)) {}
+
+  enum class Guest : std::uint8_t { kUnknown, kClient, kNode, kKafka };
+  // Tells who begins a connection with these bytes; kUnknown if more are needed. Whatever is
+  // neither a node's hello nor a request of Kafka counts as a client, which then gets the error.
+  [[nodiscard]] static Guest guest_of(Bytes first);
+
+  [[nodiscard]] bool wants_read() const override { return !guest_ || guest_->wants_read(); }
+  [[nodiscard]] std::span<std::byte> prepare() override;
+  void commit(std::size_t bytes) override;
+  [[nodiscard]] bool holds_buffer() const override { return guest_ && guest_->holds_buffer(); }
+  void release_idle() override;
+  [[nodiscard]] bool advance() override { return guest_ && guest_->advance(); }
+  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override {
+    return guest_ ? guest_->output(pieces) : 0;
+  }
+  void sent(std::size_t bytes) override { guest_->sent(bytes); }
+  [[nodiscard]] bool on_tick(Moment now) override;
+  void drain() override;
+  [[nodiscard]] bool finished() const override;
+  [[nodiscard]] bool is_trusted() const override { return guest_ && guest_->is_trusted(); }
+  [[nodiscard]] std::size_t buffer_bytes() const override {
+    return guest_ ? guest_->buffer_bytes() : first_.size();
+  }
+  [[nodiscard]] bool charge_buffers(std::size_t bytes) override {
+    return !guest_ || guest_->charge_buffers(bytes);
+  }
+  [[nodiscard]] std::string_view account() const override {
+    return guest_ ? guest_->account() : std::string_view();
+  }
+  [[nodiscard]] bool broken() const override { return guest_ ? guest_->broken() : late_; }
+  void close() override;
+
+ private:
+  static constexpr Moment kHelloDeadline = 5 * kSecond;
+
+  // Gives the guest what was read before.
+  void pass_on(Bytes first);
+
+  Decide decide_;
+  std::unique_ptr<Session> guest_;
+  std::vector<std::byte> first_;
+  std::size_t filled_ = 0;
+  std::optional<Moment> opened_;
+  bool draining_ = false;
+  bool late_ = false;
+};
+
+}  // namespace lignum::net

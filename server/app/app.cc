@@ -1,0 +1,522 @@
+#include "server/app/app.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <boost/asio/io_context.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <cstring>
+#include <expected>
+#include <functional>
+#include <future>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
+#include "net/rpc/listener.h"
+#include "net/rpc/reactors.h"
+#include "net/rpc/rpc_server.h"
+#include "net/wire/budget.h"
+#include "net/wire/server_session.h"
+#include "net/wire/session.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/app/front_ends.h"
+#include "server/app/startup.h"
+#include "server/backup/backup_schedule.h"
+#include "server/base/env.h"
+#include "server/group/host/group_files.h"
+#include "server/group/host/group_host.h"
+#include "server/group/host/hosted_group.h"
+#include "server/http/authenticator.h"
+#include "server/http/http_service.h"
+#include "server/peer/cluster_links.h"
+#include "server/peer/join.h"
+#include "server/process/asio_env.h"
+#include "server/process/credentials.h"
+#include "server/process/latencies.h"
+#include "server/process/logging.h"
+#include "server/process/resources.h"
+#include "server/process/supervisor.h"
+#include "server/process/work_pool.h"
+#include "server/service/authorization.h"
+#include "server/service/dispatch.h"
+#include "server/service/node.h"
+#include "server/settings/command_line.h"
+#include "server/settings/options.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::size_t kReadThreadsMin = 2;
+
+}  // namespace
+
+class App::Impl {
+ public:
+  explicit Impl(Settings settings)
+      : settings_(std::move(settings)),
+        logging_(logging_options(settings_.options)),
+        port_file_(settings_.options.port_file) {
+    settings_.options.data = absolute_path(settings_.options.data);
+  }
+
+  Result<void> start();
+  bool stop();
+  void watch_directory();
+  void give_back_memory();
+  [[nodiscard]] const net::Budgets& budgets() const { return resources_->budgets(); }
+  [[nodiscard]] std::uint16_t port() const { return server_->port(); }
+  [[nodiscard]] const std::string& data_directory() const { return settings_.options.data; }
+  [[nodiscard]] std::uint16_t http_port() const { return http_ ? http_->port() : 0; }
+  void reload(const Result<Settings>& settings);
+
+ private:
+  // Fails if group 0 has retired the token of this node.
+  [[nodiscard]] Result<void> check_token() const;
+  // Ends the process at once.
+  [[noreturn]] void end(const Error& why);
+  Result<void> open_groups();
+  // The groups begin when other nodes can be reached, and find this one.
+  Result<void> connect_cluster(const Joined& joined, const StartNumber& start);
+  // Returns when they serve. A damaged catalogue is repaired first, from other nodes.
+  Result<void> start_groups();
+  // After the port is open. Only an address that was asked for must be free.
+  Result<void> open_http();
+  // Returns the level before.
+  Result<std::string> change_log_level(std::string_view level);
+  // Where clients are served.
+  [[nodiscard]] std::string bound_address() const;
+  Result<void> announce();
+  [[nodiscard]] NodeFacts node_facts();
+
+  Settings settings_;
+  Logging logging_;
+  const std::chrono::steady_clock::time_point begun_ = std::chrono::steady_clock::now();
+  std::unique_ptr<Resources> resources_;
+  PortFile port_file_;
+  Latencies latencies_;
+  http::Strangers strangers_;
+  NodeClock clock_;
+  // In the order of making; unmade in reverse by stop().
+  std::unique_ptr<NodeStorage> storage_;
+  std::unique_ptr<TokenFile> token_file_;
+  NodeKeys keys_;
+  std::unique_ptr<CertificateKeeper> certificate_;
+  std::unique_ptr<WorkPool> flush_pool_;
+  std::unique_ptr<WorkPool> read_pool_;
+  std::unique_ptr<WorkPool> background_pool_;
+  std::unique_ptr<WorkPool> prepare_pool_;
+  std::unique_ptr<WorkPool> idle_pool_;
+  std::unique_ptr<WorkPool> search_pool_;
+  std::unique_ptr<net::Lanes> lanes_;
+  std::unique_ptr<LanePorts> boot_ports_;
+  std::unique_ptr<GroupHost> host_;
+  std::unique_ptr<ClusterLinks> links_;
+  BootReport report_;
+  std::unique_ptr<ServiceContext> services_;
+  std::unique_ptr<FrontEnds> front_ends_;
+  std::unique_ptr<net::RpcServer> server_;
+  std::unique_ptr<http::HttpService> http_;
+  std::unique_ptr<BackupSchedule> backups_;
+  bool listening_ = false;
+  bool serving_ = false;
+  // The ready line was written.
+  bool ready_ = false;
+  bool stopped_ = false;
+  bool format_raised_ = false;
+};
+
+App::App(Settings settings) : impl_(std::make_unique<Impl>(std::move(settings))) {}
+App::~App() { stop(); }
+Result<void> App::start() {
+  const auto started = impl_->start();
+  if (started) return {};
+  return std::unexpected(explain_permission(started.error(), impl_->data_directory()));
+}
+bool App::stop() { return impl_->stop(); }
+void App::watch_directory() { impl_->watch_directory(); }
+void App::give_back_memory() { impl_->give_back_memory(); }
+std::uint16_t App::port() const { return impl_->port(); }
+std::uint16_t App::http_port() const { return impl_->http_port(); }
+const net::Budgets& App::budgets() const { return impl_->budgets(); }
+void App::reload(const Result<Settings>& settings) { impl_->reload(settings); }
+
+void App::Impl::watch_directory() {
+  const auto there = storage_->check();
+  if (there || there.error().code() != Errc::kNotFound) {
+    links_->on_tick();
+    format_raised_ = format_raised_ || raise_format(*storage_, host_->router().table().get());
+    if (const auto valid = check_token(); !valid) end(valid.error());
+    refresh_users(host_->router());
+    services_->balancer->on_tick(*services_);
+    front_ends_->clients().on_tick();
+    if (http_) http_->on_tick();
+    if (backups_ && services_) backups_->on_tick(*services_, bound_address(), logging_);
+    certificate_->on_tick(keys_.keys().get(), clock_.now().wall_us / 1000);
+    return;
+  }
+  end(Error(
+      there.error().code(),
+      there.error().message() +
+          ". New records would be lost, so the node stops; see docs/operating/disk-failure.md"));
+}
+
+Result<void> App::Impl::check_token() const {
+  if (host_->router().token_state() != TokenState::kRetired) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("the token of this node was rotated and cannot be used again: put the "
+                          "cluster's current token into {}/{}. If it is lost, rotate again "
+                          "(docs/operating/access.md)",
+                          settings_.options.data, storage::kTokenFileName));
+}
+
+void App::Impl::end(const Error& why) {
+  logging_.write(Severity::kError, "fatal: " + why.message());
+  std::_Exit(exit_code(why));
+}
+
+void App::Impl::give_back_memory() {
+  const auto& counters = server_->counters();
+  resources_->give_back_memory(counters.bytes_received + counters.bytes_sent);
+}
+
+Result<void> App::Impl::start() {
+  resources_ = std::make_unique<Resources>(settings_.options, logging_);
+  TRY(check_new_address(settings_.options));
+  TRY_ASSIGN(opened, NodeStorage::open(settings_.options.data));
+  storage_ = std::move(opened);
+  port_file_.remove_stale();
+  TRY(open_groups());
+  if (!listening_) TRY(server_->start());
+  links_->announce();
+  TRY(open_http());
+  return announce();
+}
+
+Result<void> App::Impl::open_groups() {
+  const Options& options = settings_.options;
+  token_file_ = std::make_unique<TokenFile>(storage_->root(), options.data);
+  TRY_ASSIGN(joined, find_cluster(storage_->root(), options, *token_file_, logging_));
+  logging_.redact(token_file_->token());
+  keys_.learn(token_file_->token());
+  flush_pool_ = std::make_unique<WorkPool>(
+      WorkPoolOptions{.threads = options.flush_workers, .queue_max = SIZE_MAX});
+  const std::size_t cores = std::max(2U, std::thread::hardware_concurrency());
+  read_pool_ =
+      std::make_unique<WorkPool>(WorkPoolOptions{.threads = std::max(kReadThreadsMin, cores / 2)});
+  // One thread each: the files of a group are renamed and removed in the order of the requests.
+  background_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
+  prepare_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1});
+  idle_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{.threads = 1, .idle = true});
+  search_pool_ = std::make_unique<WorkPool>(WorkPoolOptions{
+      .threads = resources_->budgets().searches.options().units, .nice = kRequestThreadNice});
+  // One core is left to the flush workers and the kernel.
+  lanes_ = std::make_unique<net::Lanes>(
+      net::LanesOptions{.count = options.lanes == 0 ? cores - 1 : options.lanes});
+  const Pools pools{.flush = flush_pool_.get(),
+                    .read = read_pool_.get(),
+                    .background = background_pool_.get(),
+                    .prepare = prepare_pool_.get(),
+                    .idle = idle_pool_.get(),
+                    .search = search_pool_.get(),
+                    .flush_times = &latencies_.flush};
+  boot_ports_ = std::make_unique<LanePorts>(lanes_->context(0), pools, clock_, logging_,
+                                            [](const net::PeerMessage& /*message*/) {});
+  host_ = std::make_unique<GroupHost>(GroupHostParts{
+      .root = storage_->root(),
+      .bootstrap = joined.bootstrap,
+      .make_log = make_segmented_log({}),
+      .open_log = open_segmented_log(segment_options(options, *resources_, *storage_)),
+      .store = storage_->state_store(),
+      .reset_store = [this] { return storage_->reset_state_store(); },
+      .make_ports = [this, pools](GroupId group) -> std::unique_ptr<Ports> {
+        const std::size_t lane = group.value() % lanes_->count();
+        return std::make_unique<LanePorts>(
+            lanes_->context(lane), pools, clock_, logging_,
+            [this, lane](const net::PeerMessage& message) { links_->send(lane, message); });
+      },
+      .boot_ports = *boot_ports_,
+      .defaults = stream_defaults(options),
+      .cluster_key = keys_.public_key(),
+      .consumer_limits = {.shard_bytes = resources_->memory().consumer_shard,
+                          .member_bytes = resources_->memory().consumer_members,
+                          .memory = resources_->budgets().memory},
+      .raft = raft_options(mint_number()),
+      .tick_us = kTickUs,
+      .replace_after_us = std::chrono::microseconds(options.replace_after).count(),
+      .begin_repair = repair_segmented_log({})});
+  host_->router().set_cluster_token(token_file_->token());
+  TRY_ASSIGN(report, host_->open());
+  report_ = report;
+  TRY(check_token());
+  certificate_ = std::make_unique<CertificateKeeper>(
+      options, *keys_.server(),
+      [this](const std::string& text) { logging_.write(Severity::kWarn, text); });
+  TRY(certificate_->start(keys_.keys().get(), clock_.now().wall_us / 1000));
+  TRY(forget_joining(storage_->root()));
+  TRY_ASSIGN(start, count_start(storage_->root(), mint_number()));
+  TRY(connect_cluster(joined, start));
+  return start_groups();
+}
+
+Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber& start) {
+  net::RpcServerOptions options = rpc_options(settings_.options, *resources_, logging_);
+  options.tls = keys_.server();
+  options.session.hello = hello_of(host_->identity(), options.session.limits);
+  options.for_nodes = [this](const net::ConnectionFacts& facts,
+                             std::move_only_function<void()> wake) {
+    return links_->sessions()(facts, std::move(wake));
+  };
+  if (!settings_.options.backup_to.empty()) {
+    backups_ =
+        std::make_unique<BackupSchedule>(settings_.options, host_->identity().cluster.text());
+  }
+  services_ = std::make_unique<ServiceContext>(
+      ServiceContext{.router = host_->router(),
+                     .facts = node_facts(),
+                     .address_of = [this](NodeId node) { return links_->address_of(node); },
+                     .access = access_policy(settings_.options),
+                     .budgets = resources_->budgets(),
+                     .thread_cpu_us = thread_cpu_us});
+  front_ends_ = std::make_unique<FrontEnds>(
+      FrontEnds::Parts{.node = *services_,
+                       .logging = logging_,
+                       .latencies = latencies_,
+                       .is_alive = [this](NodeId node) { return links_->is_alive(node); },
+                       .defaults = stream_defaults(settings_.options),
+                       .cluster_id = host_->identity().cluster.text()});
+  options.requires_login = [this] { return requires_login(services_->router, services_->access); };
+  front_ends_->serve_kafka(options);
+  server_ = std::make_unique<net::RpcServer>(options, lanes_->contexts(), front_ends_->handler());
+  TRY(server_->bind());
+  front_ends_->set_endpoint(bound_address());
+  host_->router().set_inner_client(std::bind_front(&FrontEnds::ask_cluster, front_ends_.get()));
+  const std::vector<boost::asio::io_context*> lanes = lanes_->contexts();
+  links_ = std::make_unique<ClusterLinks>(ClusterLinks::Parts{
+      .host = *host_,
+      .lanes = lanes,
+      .address =
+          settings_.options.advertise.empty() ? bound_address() : settings_.options.advertise,
+      .zone = settings_.options.zone,
+      .start = start,
+      .root = storage_->root(),
+      .addresses = joined.addresses,
+      .meeting_point = settings_.options.join,
+      .access = services_->access,
+      .tls = [this] { return keys_.client(); },
+      .hello = options.session.hello,
+      .report = [this](const std::string& text) { logging_.write(Severity::kWarn, text); },
+      .clock = read_clocks,
+      .correct_clock = [this](std::optional<std::int64_t> ahead_us) { clock_.correct(ahead_us); },
+      .outdated = [this](const Error& why) { end(why); }});
+  return {};
+}
+
+Result<void> App::Impl::start_groups() {
+  const bool needs_others = host_->router().seat(kMetaGroup)->wants_repair();
+  // Shared: they may begin after a failed start.
+  auto serving = std::make_shared<std::promise<void>>();
+  host_->start([serving] { serving->set_value(); });
+  // The answers of the other nodes come in here.
+  if (needs_others) TRY(server_->start());
+  listening_ = needs_others;
+  serving->get_future().wait();
+  serving_ = true;
+  // Again: the rotation may be in the log after the checkpoint.
+  TRY(check_token());
+  TRY(token_file_->store(token_file_->token()));
+  refresh_users(host_->router());
+  front_ends_->handler().open();
+  return {};
+}
+
+NodeFacts App::Impl::node_facts() {
+  const storage::NodeIdentity& identity = host_->identity();
+  std::string cluster(identity.cluster.bytes.size(), '\0');
+  std::memcpy(cluster.data(), identity.cluster.bytes.data(), cluster.size());
+  return {
+      .cluster_id = std::move(cluster),
+      .node_id = identity.node.value(),
+      .version = kServerVersion,
+      .data_directory = settings_.options.data,
+      .uptime_ms =
+          [this] {
+            return static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
+                                                  std::chrono::steady_clock::now() - begun_)
+                                                  .count());
+          },
+      .disk_free_bytes = [this] { return storage_->root().free_bytes().value_or(0); },
+      .disk_use = [this] { return disk_use(settings_.options.data); },
+      .resident_bytes = resident_bytes,
+      .cpu_us = process_cpu_us,
+      .connections =
+          [this] {
+            return static_cast<std::uint32_t>(server_->counters().connections_open.load());
+          },
+      .connections_without_login = [this] { return server_->without_login() + strangers_.count(); },
+      .insecure = settings_.options.insecure,
+      .clock_ahead_us = [this] { return links_->clock_ahead_us(); },
+      .set_log_level = [this](std::string_view level) { return change_log_level(level); },
+      .make_user_key = mint_user_key,
+      .cluster_key = [this] { return keys_.public_key(); },
+      .sign_backup =
+          [this](std::string_view digest) {
+            const auto keys = keys_.keys();
+            return keys ? keys->sign_backup(digest) : std::string();
+          },
+      .backup = [this] { return backups_ ? std::optional(backups_->status()) : std::nullopt; },
+      .certificate = [this] { return certificate_->status(); }};
+}
+
+Result<void> App::Impl::open_http() {
+  const auto address = http_address(settings_.options);
+  if (!address) return {};
+  CHECK(services_ != nullptr);
+  http_ = std::make_unique<http::HttpService>(http::HttpService::Parts{
+      .door = {.host = address->host,
+               .port = address->port,
+               .tls = keys_.server().get(),
+               .plain_text = is_loopback(address->host) || settings_.options.insecure},
+      .clients = front_ends_->clients(),
+      .node = *services_,
+      .latencies = latencies_,
+      .strangers = strangers_,
+      .log = front_ends_->access_log(),
+      .host_names = names_of_node(settings_.options),
+      .query_time = settings_.options.query_time});
+  const auto started = http_->start();
+  if (started) return {};
+  http_.reset();
+  if (settings_.options.http != "auto") return started;
+  logging_.write(Severity::kWarn, started.error().message() + "; choose another with --http");
+  return {};
+}
+
+std::string App::Impl::bound_address() const {
+  return print_address(*parse_host_port(settings_.options.listen), server_->port());
+}
+
+Result<void> App::Impl::announce() {
+  const Options& options = settings_.options;
+  const std::string place = bound_address();
+  const auto http_place = http_address(options);
+  const bool serves_http = http_ && http_place;
+  logging_.write(Severity::kInfo,
+                 ready_line(options, report_,
+                            {.listening = place,
+                             .http = serves_http ? print_address(*http_place, http_->port()) : "",
+                             .start_time = std::chrono::duration_cast<std::chrono::milliseconds>(
+                                 std::chrono::steady_clock::now() - begun_),
+                             .files_max = resources_->files()}));
+  // A node that has just joined does not know the users yet.
+  const bool knows_users = options.join.empty() || !report_.made;
+  const AccessPolicy& access = services_->access;
+  if (knows_users && access.reachable && !access.insecure && host_->router().users()->empty()) {
+    logging_.write(Severity::kWarn, first_user_line(options, server_->port()));
+  }
+  if (!report_.made && report_.groups != options.groups + 1 &&
+      settings_.sources.contains("groups")) {
+    logging_.write(Severity::kWarn,
+                   fmt::format("groups = {} is for a new data directory; this one has {}",
+                               options.groups, report_.groups - 1));
+  }
+  ready_ = true;
+  const Result<void> written = port_file_.write(server_->port());
+  if (!written && written.error().code() == Errc::kTooManyFiles) {
+    return fail(Errc::kTooManyFiles, fmt::format("{}: {} are allowed; raise LimitNOFILE= of the "
+                                                 "service, or 'ulimit -n'",
+                                                 written.error().message(), resources_->files()));
+  }
+  TRY(written);
+  sd_notify(fmt::format("READY=1\nSTATUS=listening on {}\nMAINPID={}", place, ::getpid()));
+  return {};
+}
+
+bool App::Impl::stop() {
+  if (std::exchange(stopped_, true)) return true;
+  const auto deadline = std::chrono::steady_clock::now() + kStopMax;
+  const auto left = [deadline] {
+    return std::max(std::chrono::milliseconds(0),
+                    std::chrono::duration_cast<std::chrono::milliseconds>(
+                        deadline - std::chrono::steady_clock::now()));
+  };
+  bool in_time = true;
+  port_file_.remove();
+  if (backups_) backups_->stop();
+  http_.reset();
+  if (front_ends_) front_ends_->cancel_clients();
+  if (server_) {
+    sd_notify("STOPPING=1");
+    server_->drain();
+  }
+  if (serving_) {
+    // Shared: a group that hangs may still call it after the wait was given up.
+    auto groups = std::make_shared<std::promise<void>>();
+    auto stopped = groups->get_future();
+    host_->stop([groups] { groups->set_value(); });
+    in_time = stopped.wait_for(left()) == std::future_status::ready;
+  }
+  if (links_) links_->stop();
+  if (server_) {
+    // Ends the connections of other nodes, too.
+    server_->drain();
+    // Answers that were just given still leave.
+    if (!server_->wait_closed(std::min(left(), std::chrono::milliseconds(500)))) server_->stop();
+    in_time = server_->wait_closed(left()) && in_time;
+  }
+  if (lanes_) lanes_->stop();
+  if (front_ends_) front_ends_->close_clients();
+  flush_pool_.reset();
+  read_pool_.reset();
+  background_pool_.reset();
+  prepare_pool_.reset();
+  idle_pool_.reset();
+  search_pool_.reset();
+  server_.reset();
+  backups_.reset();
+  links_.reset();
+  host_.reset();
+  boot_ports_.reset();
+  lanes_.reset();
+  storage_.reset();
+  if (ready_)
+    logging_.write(Severity::kInfo, in_time ? "stopped" : "stopped before all work was finished");
+  return in_time;
+}
+
+void App::Impl::reload(const Result<Settings>& settings) {
+  if (!settings) {
+    logging_.write(Severity::kWarn,
+                   fmt::format("configuration not reloaded: {}; the log level stays {}",
+                               settings.error().message(), logging_.level()));
+    return;
+  }
+  // Settings have only levels that exist.
+  CHECK(change_log_level(settings->options.log_level).has_value());
+}
+
+Result<std::string> App::Impl::change_log_level(std::string_view level) {
+  TRY_ASSIGN(before, logging_.set_level(level));
+  logging_.audit(fmt::format("log level {} (was {})", level, before));
+  return before;
+}
+
+}  // namespace lignum::server

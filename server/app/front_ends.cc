@@ -1,0 +1,71 @@
+#include "server/app/front_ends.h"
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "net/client/call.h"
+#include "net/rpc/rpc_server.h"
+#include "net/wire/login.h"
+#include "net/wire/rpc_session.h"
+#include "net/wire/session.h"
+#include "raft/base/monotonic_time.h"
+#include "server/access/access_table.h"
+#include "server/app/service_handler.h"
+#include "server/base/env.h"
+#include "server/group/router.h"
+#include "server/kafka/kafka_session.h"
+#include "server/process/access_log.h"
+#include "server/process/internal_client.h"
+
+namespace lignum::server {
+
+namespace {
+
+AccessLog::Holder holder_of(const Router& router, const net::Login& login) {
+  const auto users = router.users();
+  const User* const user = find_user(*users, login);
+  if (user == nullptr) return {.user = login.user};
+  return {.user = user->name, .key = find_key(*user, login)->number};
+}
+
+}  // namespace
+
+FrontEnds::FrontEnds(Parts parts)
+    : access_log_(parts.logging, std::bind_front(holder_of, std::cref(parts.node.router))),
+      handler_(parts.node, access_log_, parts.latencies),
+      broker_{.node = parts.node,
+              .is_open = [this] { return handler_.is_open(); },
+              .serve = std::bind_front(&ServiceHandler::serve, &handler_),
+              .ask_cluster = std::bind_front(&FrontEnds::ask_cluster, this),
+              .is_alive = std::move(parts.is_alive),
+              .note = std::bind_front(&AccessLog::note, &access_log_),
+              .warn = [&logging = parts.logging](
+                          const std::string& text) { logging.write(Severity::kWarn, text); },
+              .defaults = parts.defaults,
+              .cluster_id = std::move(parts.cluster_id)} {}
+
+void FrontEnds::serve_kafka(net::RpcServerOptions& options) {
+  options.for_kafka = [this](std::shared_ptr<net::RpcSession::Shared> shared,
+                             const net::ConnectionFacts& facts,
+                             std::move_only_function<void()> wake) {
+    return std::make_unique<kafka::KafkaSession>(broker_, std::move(shared), facts,
+                                                 std::move(wake));
+  };
+}
+
+void FrontEnds::set_endpoint(std::string endpoint) {
+  clients_ = std::make_unique<InnerClients>(broker_.node, std::move(endpoint));
+}
+
+void FrontEnds::ask_cluster(net::Call call, net::Moment time_limit) {
+  clients_->now()->start_call(std::move(call), std::chrono::microseconds(time_limit));
+}
+
+void FrontEnds::cancel_clients() {
+  if (clients_) clients_->cancel();
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,150 @@
+#include "server/app/recover_command.h"
+
+#include <algorithm>
+#include <expected>
+#include <filesystem>
+#include <map>
+#include <memory>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/recovery.h"
+#include "server/app/startup.h"
+#include "server/base/env.h"
+#include "server/group/host/offline_node.h"
+#include "server/group/host/recovery_report.h"
+#include "server/settings/command_line.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+
+namespace {
+
+struct GroupPlan {
+  raft::RecoveryPlan plan;
+  std::vector<raft::Survivor> survivors;
+};
+using Plans = std::map<GroupId, GroupPlan>;
+
+// A data directory that is locked and opened, and not served.
+struct OpenedNode {
+  std::unique_ptr<NodeStorage> storage;
+  std::unique_ptr<OfflineNode> node;
+};
+
+bool wanted(const RecoverRequest& request, GroupId group) {
+  return !request.group || *request.group == group.value();
+}
+
+Result<OpenedNode> open_node(const RecoverParts& parts) {
+  std::error_code error;
+  // Opening it would make it.
+  if (!std::filesystem::exists(parts.data + "/" + storage::kIdentityFileName, error)) {
+    return fail(Errc::kNotFound,
+                fmt::format("{}: there is no data of a node here; choose its directory with --data",
+                            parts.data));
+  }
+  OpenedNode opened;
+  TRY_ASSIGN(storage, NodeStorage::open(parts.data));
+  opened.storage = std::move(storage);
+  TRY_ASSIGN(node,
+             OfflineNode::open(
+                 {.root = opened.storage->root(),
+                  .store = opened.storage->state_store(),
+                  .reset_store = [&store = *opened.storage] { return store.reset_state_store(); },
+                  .segments = {},
+                  .now = parts.now,
+                  .report = [&parts](Severity /*severity*/,
+                                     const std::string& text) { parts.remark(text); }}));
+  opened.node = std::move(node);
+  return opened;
+}
+
+Result<void> print_facts(const RecoverRequest& request, const RecoverParts& parts) {
+  TRY_ASSIGN(opened, open_node(parts));
+  bool any = false;
+  for (const GroupSurvivor& each : opened.node->survivors()) {
+    if (!wanted(request, each.group)) continue;
+    any = true;
+    parts.print(print_survivor(each) + "\n");
+  }
+  for (const GroupId group : opened.node->unread()) {
+    if (!wanted(request, group)) continue;
+    return fail(Errc::kIo, fmt::format("group {} cannot be read now, so its line is missing. A "
+                                       "plan without it may lose records: try again",
+                                       group.value()));
+  }
+  if (any) return {};
+  return fail(Errc::kNotFound, fmt::format("{}: there is no such group here", parts.data));
+}
+
+Result<Plans> read_plans(const RecoverRequest& request, const RecoverParts& parts) {
+  Plans plans;
+  for (const std::string& file : request.survivors) {
+    TRY_ASSIGN(text, parts.read_file(file));
+    TRY_ASSIGN(found, parse_survivors(text, file));
+    for (GroupSurvivor& each : found) {
+      if (wanted(request, each.group)) {
+        plans[each.group].survivors.push_back(std::move(each.survivor));
+      }
+    }
+  }
+  if (plans.empty()) {
+    return fail(
+        Errc::kInvalidArgument,
+        "--survivors: no group found in these files; write them with 'logd recover-group' on "
+        "each surviving node");
+  }
+  for (auto& [group, each] : plans) {
+    auto plan = raft::plan_recovery(each.survivors);
+    if (!plan) {
+      return fail(plan.error().code(),
+                  fmt::format("group {}: {}", group.value(), plan.error().message()));
+    }
+    each.plan = *std::move(plan);
+  }
+  return plans;
+}
+
+Result<void> carry_out(const Plans& plans, const RecoverParts& parts) {
+  TRY_ASSIGN(opened, open_node(parts));
+  const NodeId node = opened.node->node();
+  for (const auto& [group, each] : plans) {
+    const auto told = std::ranges::find_if(
+        each.survivors, [&](const raft::Survivor& survivor) { return survivor.self.node == node; });
+    if (told == each.survivors.end()) {
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format(
+              "group {}: this is the data of node {}, which is not in the files of --survivors",
+              group.value(), node.value()));
+    }
+    TRY_ASSIGN(now, opened.node->recover({.group = group, .survivor = *told}, each.plan));
+    parts.print(fmt::format("group {}: node {}'s part is done{}\n", group.value(), node.value(),
+                            now ? "" : " already"));
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<void> recover_groups(const RecoverRequest& request, const RecoverParts& parts) {
+  if (request.survivors.empty()) {
+    if (!request.dry_run) return print_facts(request, parts);
+    return fail(Errc::kInvalidArgument, "--dry-run needs --survivors FILE");
+  }
+  TRY_ASSIGN(plans, read_plans(request, parts));
+  for (const auto& [group, each] : plans) {
+    parts.print(print_plan(group, each.plan, each.survivors));
+  }
+  if (!request.dry_run) return carry_out(plans, parts);
+  parts.print("dry run: nothing was changed\n");
+  return {};
+}
+
+}  // namespace lignum::server

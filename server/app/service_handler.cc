@@ -1,0 +1,255 @@
+#include "server/app/service_handler.h"
+
+#include <fmt/format.h>
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client/call.h"
+#include "net/proto/access.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/consumers.pb.h"
+#include "net/proto/moves.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/login.h"
+#include "net/wire/rpc_session.h"
+#include "net/wire/session_account.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/process/access_log.h"
+#include "server/service/authorization.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server {
+
+namespace {
+
+using Deed = ServiceHandler::Deed;
+
+std::string number(std::uint64_t value) { return std::to_string(value); }
+
+std::string_view change_of(const wire::UsersRequest& users) {
+  switch (users.change_case()) {
+    case wire::UsersRequest::kAdd:
+      return "add user";
+    case wire::UsersRequest::kSet:
+      return "change user";
+    case wire::UsersRequest::kRemove:
+      return "remove user";
+    case wire::UsersRequest::kAddKey:
+      return "add key";
+    case wire::UsersRequest::kRemoveKey:
+      return "remove key";
+    case wire::UsersRequest::CHANGE_NOT_SET:
+      return {};
+  }
+  return {};
+}
+
+// The rights that a user gets, or the key that it loses.
+std::string detail_of(const wire::UsersRequest& users) {
+  if (users.has_remove_key()) return "key " + number(users.remove_key().number());
+  if (!users.has_add() && !users.has_set()) return {};
+  std::string rules;
+  for (const wire::Rule& rule : (users.has_add() ? users.add() : users.set()).rules()) {
+    // This right includes all others, and must not be cut off.
+    if (rule.right() == "admin") return "admin";
+    rules += fmt::format("{}{} {}", rules.empty() ? "" : ", ", rule.right(), rule.names());
+  }
+  return rules.empty() ? "no rights" : rules;
+}
+
+Deed deed_of(const wire::UsersRequest& users) {
+  const std::string_view change = change_of(users);
+  if (change.empty()) return {.action = "list users", .changes = false};
+  // One of them is set.
+  return {.action = change,
+          .name = users.add().name() + users.set().name() + users.remove() + users.add_key() +
+                  users.remove_key().user(),
+          .detail = detail_of(users)};
+}
+
+Deed deed_of(const wire::ConsumersRequest& consumers) {
+  if (consumers.has_set_offsets()) return {.action = "seek consumers", .name = consumers.name()};
+  if (consumers.has_forget()) return {.action = "delete consumers", .name = consumers.name()};
+  return {.action = "list consumers", .name = consumers.name(), .changes = false};
+}
+
+Deed deed_of(const wire::ShardsRequest& shards) {
+  if (shards.has_move()) {
+    const wire::MoveWish& move = shards.move();
+    return {.action = "move shard",
+            .name = fmt::format("{}/{}:{}", move.stream(), move.shard(), move.group())};
+  }
+  if (!shards.has_balance()) return {.action = "list shards", .changes = false};
+  if (!shards.balance().has_on()) return {.action = "show balance", .changes = false};
+  return {.action = "switch balance", .name = shards.balance().on() ? "on" : "off"};
+}
+
+Deed deed_of(const wire::Request& request, const net::RoutingTable& table) {
+  using Body = wire::Request::BodyCase;
+  const auto stream = [&] {
+    // At most one of them is set.
+    const net::StreamRoute* const route =
+        table.find(StreamId(request.trim().stream() + request.offsets().stream()));
+    return route == nullptr ? std::string() : route->name;
+  };
+  switch (request.body_case()) {
+    case Body::kCreateStream:
+      return {.action = "create stream", .name = request.create_stream().name()};
+    case Body::kChangeStream:
+      return {.action = "change stream", .name = request.change_stream().name()};
+    case Body::kDeleteStream:
+      return {.action = "delete stream", .name = request.delete_stream().name()};
+    case Body::kTrim:
+      return {.action = request.has_group() ? "trim section" : "trim",
+              .name = fmt::format("{}/{}:{}", stream(), request.trim().shard(),
+                                  request.trim().before_offset())};
+    case Body::kRemoveNode:
+      return {.action = "remove node", .name = number(request.remove_node().node())};
+    case Body::kDrainNode:
+      return {.action = request.drain_node().draining() ? "drain node" : "undrain node",
+              .name = number(request.drain_node().node()),
+              .changes = !request.drain_node().dry_run()};
+    case Body::kAddGroups:
+      return {.action = "add groups", .name = number(request.add_groups().count())};
+    case Body::kSetLogLevel:
+      return {.action = "set log level", .name = request.set_log_level().level()};
+    case Body::kJoin:
+      return {.action = "join", .name = request.join().address()};
+    case Body::kUsers:
+      return deed_of(request.users());
+    case Body::kConsumers:
+      return deed_of(request.consumers());
+    case Body::kShards:
+      return deed_of(request.shards());
+    case Body::kSection:
+      return {.action = "move section", .changes = request.section().has_command()};
+    case Body::kAppend:
+    case Body::kRead:
+    case Body::kOffsets:
+    case Body::kBulk:
+    case Body::kWatch:
+      return {.action = "read", .name = stream(), .changes = false};
+    case Body::kReadGroup:
+      return {.action = "back up", .name = number(request.read_group().group()), .changes = false};
+    case Body::kDescribeStream:
+      return {
+          .action = "describe stream", .name = request.describe_stream().name(), .changes = false};
+    case Body::kResolve:
+    case Body::kListStreams:
+      return {.action = "list streams", .changes = false};
+    case Body::kRouting:
+    case Body::kCluster:
+    case Body::kStat:
+    case Body::kInitProducer:
+    case Body::kToken:
+    case Body::kHello:
+    case Body::kPing:
+    case Body::kCancel:
+    case Body::BODY_NOT_SET:
+      return {.action = "connect", .changes = false};
+  }
+  return {.action = "connect", .changes = false};
+}
+
+bool is_refusal(const wire::Response& response) {
+  const auto code = static_cast<Errc>(response.failure().code());
+  return response.has_failure() &&
+         (code == Errc::kPermissionDenied || code == Errc::kUnauthenticated);
+}
+
+Caller caller_of(const net::RequestContext& context, std::string acts_for) {
+  return {.address = context.peer,
+          .name = context.client,
+          .local = context.local,
+          .encrypted = context.encrypted,
+          .has_token = context.has_token,
+          .login = context.login,
+          .acts_for_others = context.acts_for_others,
+          .acts_for = std::move(acts_for)};
+}
+
+}  // namespace
+
+ServiceHandler::Deed ServiceHandler::deed_of_stream(std::uint64_t id, bool appends) const {
+  const net::StreamRoute* const stream = context_.router.table()->find(StreamId(id));
+  return {.action = appends ? "append" : "read",
+          .name = stream == nullptr ? std::string() : stream->name,
+          .changes = false};
+}
+
+bool ServiceHandler::is_revoked(const net::Login& login) const {
+  return server::is_revoked(context_.router, login);
+}
+
+void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply) {
+  // A node that is starting does not know its users yet, and refuses each request.
+  if (!open_) return reply({}, {});
+  Caller caller = caller_of(context, {});
+  authorize_hello(context_.router, context_.access, caller,
+                  [this, caller, reply = std::move(reply)](const Result<void>& allowed) mutable {
+                    if (!allowed) {
+                      log_.note_refusal(caller, "login", allowed.error());
+                      return reply(failure(allowed.error()).response, {});
+                    }
+                    if (caller.login) log_.note(caller, {.action = "login", .changes = false});
+                    reply({}, {});
+                  });
+}
+
+net::Identity ServiceHandler::identify(const net::RequestContext& context) const {
+  return server::identify(context_.router, context_.access, caller_of(context, {}));
+}
+
+void ServiceHandler::handle(const net::RequestContext& context, wire::Request request,
+                            Payload payload, net::Reply reply) {
+  Caller caller = caller_of(context, request.acts_for());
+  serve({.request = std::move(request),
+         .payload = std::move(payload),
+         .caller = std::move(caller),
+         .closed = context.closed,
+         .cancelled = context.cancelled,
+         .memory = context.memory},
+        [reply = std::move(reply)](Answer answer) mutable {
+          reply(std::move(answer.response), std::move(answer.payload));
+        });
+}
+
+void ServiceHandler::serve(Call call, Respond respond) {
+  if (!open_) return respond(failure(Error(Errc::kUnavailable, "the node is starting; retry")));
+  const wire::Request& request = call.request;
+  const std::int64_t append_from = request.has_append() ? context_.router.now().monotonic_us : 0;
+  // There are too many appends and reads to prepare what only a refusal needs.
+  const std::uint64_t stream = request.append().stream() + request.read().stream();
+  Deed deed{.action = {}, .changes = false};
+  if (stream == 0) deed = deed_of(request, *context_.router.table());
+  Respond noted = [this, deed = std::move(deed), caller = call.caller, append_from, stream,
+                   respond = std::move(respond)](Answer answer) mutable {
+    if (append_from != 0) {
+      latencies_.append.add(context_.router.now().monotonic_us - append_from);
+      if (answer.response.has_failure()) ++latencies_.failed_appends;
+    }
+    const bool refused = is_refusal(answer.response);
+    // Every holder of the token can act for others, so such changes are logged here, too.
+    if (refused ? !(caller.acts_for_others && caller.has_token) : deed.changes) {
+      if (stream != 0) deed = deed_of_stream(stream, append_from != 0);
+      const auto error = net::failure_of(answer.response);
+      log_.note(caller, {.action = deed.action,
+                         .name = deed.name,
+                         .detail = deed.detail,
+                         .failure = answer.response.failure().message(),
+                         .refused = refused,
+                         .frequent = error && !net::may_have_happened(*error)});
+    }
+    respond(std::move(answer));
+  };
+  dispatch(context_, std::move(call), std::move(noted));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,398 @@
+#include "server/app/startup.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <expected>
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <random>
+#include <set>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/rpc/listener.h"
+#include "net/rpc/rpc_server.h"
+#include "net/tls/cluster_keys.h"
+#include "net/wire/message.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "raft/options.h"
+#include "server/access/access_table.h"
+#include "server/base/env.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/host/group_files.h"
+#include "server/group/meta/meta_group.h"
+#include "server/peer/join.h"
+#include "server/process/credentials.h"
+#include "server/process/logging.h"
+#include "server/process/resources.h"
+#include "server/search/index_filter.h"
+#include "server/settings/command_line.h"
+#include "server/settings/options.h"
+#include "server/state/meta/cluster_map.h"
+#include "storage/format/record_batch.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/disk_reserve.h"
+#include "storage/io/file.h"
+#include "storage/io/posix_file.h"
+#include "storage/node/identity_file.h"
+#include "storage/node/leveldb_state_store.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::server {
+
+// Forwards to the database of the moment.
+//
+// Where the disk is too full to open one there is none until a later call can: groups live without
+// it, and write all of their state when it is there again.
+//
+// One that proves damaged while groups write to it is dropped, and they go on with an empty one.
+// They would write only what has changed since, so each is refused until it has dropped what was
+// its own: which a group does after a checkpoint that failed, and then writes all of its state.
+class NodeStorage::Store final : public storage::StateStore {
+ public:
+  Result<void> write(const std::vector<storage::StateWrite>& batch) override {
+    TRY(ensure_database());
+    if (replaced_ &&
+        !std::ranges::all_of(batch, [this](const auto& each) { return knows(each); })) {
+      return fail(Errc::kUnavailable,
+                  path_ + ": the state database was damaged and is written again");
+    }
+    return judged(database_->write(batch));
+  }
+  Result<void> scan(std::string_view prefix,
+                    const std::function<Result<void>(std::string_view key, std::string_view value)>&
+                        visit) override {
+    TRY(ensure_database());
+    return database_->scan(prefix, visit);
+  }
+  Result<void> drop(std::string_view prefix) override {
+    TRY(ensure_database());
+    TRY(judged(database_->drop(prefix)));
+    if (replaced_) begun_.emplace(prefix);
+    return {};
+  }
+
+  Result<void> open(const std::string& path) {
+    path_ = path;
+    auto opened = storage::LevelDbStateStore::open(path);
+    if (!opened && opened.error().code() == Errc::kCorrupt) {
+      // It is never the only copy: image and log bring everything back.
+      TRY(storage::LevelDbStateStore::destroy(path));
+      opened = storage::LevelDbStateStore::open(path);
+    }
+    unopened_ = !opened;
+    if (opened) database_ = std::move(*opened);
+    if (opened || opened.error().code() == Errc::kNoSpace) return {};
+    return std::unexpected(opened.error());
+  }
+  Result<void> reset() {
+    database_.reset();
+    TRY(storage::LevelDbStateStore::destroy(path_));
+    return open(path_);
+  }
+
+ private:
+  // None where a damaged one was closed, or none could be opened.
+  Result<void> ensure_database() {
+    if (database_ != nullptr) return {};
+    TRY(unopened_ ? open(path_) : reset());
+    return unopened_ ? fail(Errc::kNoSpace, path_ + ": no room to open the state database")
+                     : Result<void>();
+  }
+  Result<void> judged(Result<void> outcome) {
+    if (outcome || outcome.error().code() != Errc::kCorrupt) return outcome;
+    database_.reset();
+    replaced_ = true;
+    begun_.clear();
+    return outcome;
+  }
+  [[nodiscard]] bool knows(const storage::StateWrite& write) const {
+    return std::ranges::any_of(
+        begun_, [&](const std::string& prefix) { return write.key.starts_with(prefix); });
+  }
+
+  std::string path_;
+  std::unique_ptr<storage::LevelDbStateStore> database_;
+  bool unopened_ = false;
+  // Since the start; and the prefixes that were dropped after that.
+  bool replaced_ = false;
+  std::set<std::string> begun_;
+};
+
+NodeStorage::NodeStorage() : store_(std::make_unique<Store>()) {}
+NodeStorage::~NodeStorage() = default;
+
+Result<std::unique_ptr<NodeStorage>> NodeStorage::open(const std::string& path) {
+  std::unique_ptr<NodeStorage> node(new NodeStorage());
+  auto root = storage::open_posix_directory(path);
+  if (!root && root.error().code() == Errc::kInvalidArgument) {
+    return fail(
+        Errc::kIo,
+        fmt::format("{}. Choose a directory with --data; it is created if it does not exist",
+                    root.error().message()));
+  }
+  if (!root) return std::unexpected(root.error());
+  node->root_ = std::move(*root);
+  auto lock = node->root_->lock();
+  if (!lock) {
+    if (lock.error().code() != Errc::kLocked) return std::unexpected(lock.error());
+    return fail(Errc::kLocked,
+                fmt::format("the data directory {} is in use by another logd; stop that one, or "
+                            "choose another directory with --data",
+                            path));
+  }
+  node->lock_ = std::move(*lock);
+  node->root_ = storage::with_disk_reserve(std::move(node->root_));
+  TRY(node->store_->open(path + "/state"));
+  return node;
+}
+
+Result<void> NodeStorage::check() const {
+  TRY(root_->check_place());
+  return lock_->check();
+}
+
+storage::StateStore& NodeStorage::state_store() { return *store_; }
+
+Result<void> NodeStorage::reset_state_store() { return store_->reset(); }
+
+namespace {
+
+// Errors of files begin with "/the/path: ".
+bool names(const std::string& message, const std::filesystem::path& directory) {
+  if (message.contains(directory.string() + "/")) return true;
+  for (auto each = directory; each.has_relative_path(); each = each.parent_path()) {
+    if (message.contains(each.string() + ": ")) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+Error explain_permission(const Error& why, const std::string& path) {
+  if (why.code() != Errc::kPermissionDenied || !names(why.message(), path)) return why;
+  std::error_code ignored;
+  std::string next = "choose another one with --data";
+  if (why.message().contains("Permission denied")) {
+    const std::string command =
+        std::filesystem::exists(path, ignored) ? "chown -R" : "install -d -o";
+    next = fmt::format("give it to that user ('sudo {} {} {}'), or {}", command, user_name(), path,
+                       next);
+  }
+  return {why.code(), fmt::format("{}. The user {} cannot use the data directory: {}",
+                                  why.message(), user_name(), next)};
+}
+
+namespace {
+
+// Of a new cluster with so many data groups.
+BootstrapOptions mint_identity(std::uint32_t groups) {
+  std::random_device random;
+  BootstrapOptions bootstrap{.groups = groups};
+  for (std::byte& byte : bootstrap.cluster.bytes) byte = static_cast<std::byte>(random());
+  bootstrap.incarnation = NodeIncarnation(mint_number());
+  return bootstrap;
+}
+
+Result<Joined> join_another(storage::Directory& root, const Options& options,
+                            const std::string& token, Logging& logging) {
+  // A port that is still to be chosen is told later.
+  TRY_ASSIGN(listen, parse_host_port(options.listen));
+  std::string address = options.advertise;
+  if (address.empty() && listen.port != 0) address = options.listen;
+  if (options.join == address) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--join names this node itself ({}); name another node of the cluster, "
+                            "or leave it out to begin a new cluster",
+                            address));
+  }
+  logging.write(Severity::kInfo, fmt::format("joining the cluster of {}", options.join));
+  return join_cluster(
+      root, {.endpoint = options.join,
+             .address = address,
+             .token = token,
+             .insecure = options.insecure,
+             .fresh = NodeIncarnation(mint_number()),
+             .report = [&](const std::string& text) { logging.write(Severity::kWarn, text); }});
+}
+
+// Reads the token file that a member on this machine has named.
+Result<std::string> read_member_token(const Joined& joined, const Options& options) {
+  TRY_ASSIGN(member, parse_host_port(options.join));
+  const auto token =
+      is_loopback(member.host) ? read_token(joined.token_file) : Result<std::string>();
+  const auto keys = net::ClusterKeys::derive(token.value_or(""));
+  if (keys && (*keys)->public_key() == joined.cluster_key) return token;
+  return fail(Errc::kPermissionDenied,
+              fmt::format("to join the cluster of {} this node needs its token, and cannot read it "
+                          "from {}: name a copy of that file with --token-file",
+                          options.join, joined.token_file));
+}
+
+}  // namespace
+
+std::uint64_t mint_number() {
+  std::random_device random;
+  return (std::uint64_t{random()} << 32U) | std::uint64_t{random()};
+}
+
+std::string mint_token() {
+  // The keys of the cluster follow from it, so only the kernel's generator is good enough.
+  std::array<std::uint8_t, 32> bytes{};
+  CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
+  return fmt::format("{:02x}", fmt::join(bytes, ""));
+}
+
+std::string mint_user_key() {
+  constexpr std::string_view kDigits =
+      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  std::array<std::uint8_t, 43> bytes{};
+  CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
+  // 32 bytes are 42 characters and 4 bits.
+  bytes.back() &= 0x3CU;
+  std::string key = "lgn_";
+  for (const std::uint8_t byte : bytes) key += kDigits[byte % kDigits.size()];
+  return key;
+}
+
+Result<Joined> find_cluster(storage::Directory& root, const Options& options, TokenFile& token,
+                            Logging& logging) {
+  TRY(check_not_restoring(root));
+  TRY(token.load(options.token_file));
+  if (token.given_differs()) {
+    logging.write(Severity::kWarn,
+                  fmt::format("{} has another token than the data directory, whose file 'token' "
+                              "counts; to renew the token replace both",
+                              options.token_file));
+  }
+  TRY_ASSIGN(exists, root.exists(storage::kIdentityFileName));
+  Joined joined{.bootstrap = mint_identity(options.groups), .addresses = {}};
+  if (exists) {
+    if (!options.join.empty()) {
+      logging.write(Severity::kInfo,
+                    fmt::format("the data directory has a cluster already; --join only helps to "
+                                "find its other nodes, at {}",
+                                options.join));
+    }
+    if (!token.token().empty()) return joined;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the file {}/{} is missing: copy it from another node of the cluster. "
+                            "If there is no copy, rotate the token (docs/operating/access.md)",
+                            options.data, storage::kTokenFileName));
+  }
+  if (options.join.empty()) {
+    TRY(token.store(token.token().empty() ? mint_token() : token.token()));
+    return joined;
+  }
+  TRY_ASSIGN(found, join_another(root, options, token.token(), logging));
+  TRY_ASSIGN(text, token.token().empty() ? read_member_token(found, options) : token.token());
+  TRY(token.store(text));
+  return found;
+}
+
+Result<void> NodeStorage::raise_format(std::uint32_t version) {
+  const MutexLock lock(format_mutex_);
+  return storage::raise_identity(*root_, version);
+}
+
+bool raise_format(NodeStorage& storage, const net::RoutingTable* table) {
+  return table != nullptr && check_understood(table->nodes(), net::kCommandVersion) &&
+         storage.raise_format(storage::kDataFormatVersionCommands);
+}
+
+SegmentStoreOptions segment_options(const Options& options, const Resources& resources,
+                                    NodeStorage& storage) {
+  SegmentStoreOptions segments{.tail_cache_bytes = resources.memory().cache,
+                               .finder_memory_bytes = resources.memory().finder};
+  if (options.finders) segments.describe = describe_batch;
+  // An older build would take packed segments for damage.
+  const auto raise = [&storage] { return storage.raise_format(storage::kDataFormatVersionPacked); };
+  if (options.pack) segments.before_packing = raise;
+  return segments;
+}
+
+Result<void> check_new_address(const Options& options) {
+  const std::filesystem::path identity =
+      std::filesystem::path(options.data) / storage::kIdentityFileName;
+  std::error_code ignored;
+  if (std::filesystem::exists(identity, ignored)) return {};
+  TRY_ASSIGN(address, parse_host_port(options.listen));
+  return net::Listener::try_address(address.host, address.port);
+}
+
+LoggingOptions logging_options(const Options& options) {
+  const bool terminal = ::isatty(STDERR_FILENO) == 1;
+  return {.format = options.log_format,
+          .level = options.log_level,
+          // NOLINTBEGIN(concurrency-mt-unsafe): before any thread
+          .journald = std::getenv("JOURNAL_STREAM") != nullptr && !terminal,
+          .colour = terminal && std::getenv("NO_COLOR") == nullptr};
+  // NOLINTEND(concurrency-mt-unsafe)
+}
+
+raft::Options raft_options(std::uint64_t seed) {
+  return {.election_ticks = 5, .heartbeat_ticks = 2, .seed = seed};
+}
+
+MetaDefaults stream_defaults(const Options& options) {
+  return {.shards = options.stream_shards,
+          .retention_ms = options.stream_retention ? options.stream_retention->count() : -1,
+          .retention_bytes = options.stream_retention_bytes
+                                 ? static_cast<std::int64_t>(*options.stream_retention_bytes)
+                                 : -1};
+}
+
+AccessPolicy access_policy(const Options& options) {
+  const auto http = http_address(options);
+  const bool local =
+      is_loopback(parse_host_port(options.listen)->host) && (!http || is_loopback(http->host));
+  AccessPolicy policy{.reachable = !local, .insecure = options.insecure};
+  if (options.access_max_staleness) {
+    policy.staleness_max_us = std::chrono::microseconds(*options.access_max_staleness).count();
+  }
+  return policy;
+}
+
+net::RpcServerOptions rpc_options(const Options& options, const Resources& resources,
+                                  Logging& logging) {
+  const HostPort address = *parse_host_port(options.listen);
+  net::RpcServerOptions rpc{.host = address.host, .port = address.port};
+  rpc.connections_max = resources.connections();
+  rpc.connections_per_address_max = std::max<std::size_t>(rpc.connections_max / 2, 1);
+  rpc.session.budgets = resources.budgets();
+  rpc.report = [&resources, &logging](const std::string& text) {
+    logging.write(Severity::kWarn,
+                  fmt::format("{} ({} files may be open)", text, resources.files()));
+  };
+  return rpc;
+}
+
+wire::HelloReply hello_of(const storage::NodeIdentity& identity, const net::MessageLimits& limits) {
+  wire::HelloReply hello;
+  hello.set_protocol_version(net::kProtocolVersion);
+  hello.set_cluster_id(identity.cluster.bytes.data(), identity.cluster.bytes.size());
+  hello.set_node_id(identity.node.value());
+  hello.set_server_version(kServerVersion);
+  hello.set_message_bytes_max(static_cast<std::uint32_t>(limits.message_bytes_max));
+  hello.set_batch_bytes_max(kBatchBytesMax);
+  hello.set_record_bytes_max(kRecordBytesMax);
+  return hello;
+}
+
+}  // namespace lignum::server

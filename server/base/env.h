@@ -1,0 +1,98 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "net/peer/peer_message.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::server {
+
+// One reading of both clocks. The wall clock is for append times and retention, the monotonic clock
+// for timeouts.
+struct Now {
+  TimeUs wall_us = 0;
+  std::int64_t monotonic_us = 0;
+};
+
+// Runs once, on a lane.
+using Task = std::move_only_function<void()>;
+// Runs once, on a thread of a pool. Must not touch the state of a lane.
+using Work = std::move_only_function<Result<void>()>;
+// Runs once, on the lane that submitted the work.
+using WorkDone = std::move_only_function<void(Result<void>)>;
+
+// The thread pool that runs a piece of work.
+enum class Pool : std::uint8_t {
+  kFlush,       // writes and syncs of live data, for several groups at a time
+  kRead,        // reads from disk; never wait for a flush
+  kBackground,  // checkpoints, images, cleaning: one thread, in the order of submission
+  kPrepare,     // fills later segments with zeros; one thread, in order. Appends may wait for it
+  kIdle,        // finders and packing; one thread, in order, which runs only while a core is free
+  kSearch,      // steps of searches; one thread for each unit of net::Budgets::searches
+};
+
+enum class Severity : std::uint8_t { kDebug, kInfo, kWarn, kError };
+
+// Tells tasks and callbacks whether the object that made them still exists. Declare it as the last
+// member, and capture `alive = lifetime_.flag()`. The flag is read and cleared on the object's
+// lane.
+class Lifetime {
+ public:
+  Lifetime() = default;
+  ~Lifetime() { *alive_ = false; }
+  Lifetime(const Lifetime&) = delete;
+  Lifetime& operator=(const Lifetime&) = delete;
+
+  [[nodiscard]] std::shared_ptr<const bool> flag() const { return alive_; }
+
+ private:
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+// The interface between a replica and everything outside its lane: clocks, threads, a timer, other
+// nodes, the operator.
+//
+// A replica is deterministic: the same calls and results give the same behaviour.
+// server/process/asio_env.h implements the ports with Asio and thread pools; tests and
+// simulations use a queue of events. A replica does not own its ports. Methods are called from the
+// replica's lane unless they say otherwise; all callbacks run on that lane.
+class Ports {
+ public:
+  virtual ~Ports() = default;
+
+  // May be called from any thread.
+  [[nodiscard]] virtual Now now() const = 0;
+
+  // Runs `task` on this lane after the current task has returned. Tasks run in the order of the
+  // calls. May be called from any thread.
+  virtual void post(Task task) = 0;
+
+  // Runs `work` on a pool, then `done` on this lane. Work for kFlush runs and completes in the
+  // order of submission, one piece at a time, and is never refused. After a failure no further work
+  // for kFlush runs (see disk_failed). The queues of the other pools are bounded: if one is full,
+  // `work` does not run and `done` gets kOverloaded.
+  virtual void run(Pool pool, Work work, WorkDone done) = 0;
+
+  // Sets the callback of the timer. Called once, by the replica, before the first wake_at().
+  virtual void on_wake(std::function<void()> callback) = 0;
+  // Calls the timer's callback once, at `monotonic_us` or soon after. Replaces the earlier request.
+  virtual void wake_at(std::int64_t monotonic_us) = 0;
+
+  // Sends a message to another node. Never blocks or fails, but the message may be lost,
+  // duplicated, delayed or reordered; it is never altered. If too many messages wait for a node,
+  // further ones are dropped. May be called by several threads at once.
+  virtual void send(net::PeerMessage message) = 0;
+
+  // A write or sync of live data failed. In production this does not return: the process stops
+  // (docs/operating/disk-failure.md). In a simulation it kills the node.
+  virtual void disk_failed(std::string text) = 0;
+
+  // Logs a message for the operator. Never blocks for long; never fails.
+  virtual void report(Severity severity, std::string text) = 0;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,128 @@
+#include "server/base/stream_settings.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+
+namespace lignum::server {
+
+namespace {
+
+bool allowed(char character) {
+  return (character >= 'a' && character <= 'z') || (character >= 'A' && character <= 'Z') ||
+         (character >= '0' && character <= '9') || character == '.' || character == '_' ||
+         character == '-';
+}
+
+}  // namespace
+
+Result<void> check_name(std::string_view what, std::string_view name) {
+  if (name.empty()) {
+    return fail(Errc::kInvalidArgument, fmt::format("a {} name must not be empty", what));
+  }
+  if (name.size() > kStreamNameBytesMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("a {} name of {} characters is too long; at most {} are allowed", what,
+                            name.size(), kStreamNameBytesMax));
+  }
+  if (name == "." || name == "..") {
+    return fail(Errc::kInvalidArgument, fmt::format("'.' and '..' are not {} names", what));
+  }
+  const auto* const bad = std::find_if_not(name.begin(), name.end(), allowed);
+  if (bad != name.end()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("byte 0x{:02x} at position {} of the {} name is not allowed; use "
+                            "letters, digits, '.', '_' and '-'",
+                            static_cast<unsigned char>(*bad), bad - name.begin(), what));
+  }
+  return {};
+}
+
+Result<void> check_new_name(std::string_view what, std::string_view name) {
+  TRY(check_name(what, name));
+  if (name.starts_with('-')) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("a {} name must not begin with '-': a command line takes it for a flag", what));
+  }
+  return {};
+}
+
+Result<void> check_stream_name(std::string_view name) { return check_name("stream", name); }
+
+bool is_internal_stream(std::string_view name) { return name == kConsumersStream; }
+
+Result<void> check_new_stream_name(std::string_view name) {
+  if (!is_internal_stream(name)) return check_new_name("stream", name);
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("the stream name '{}' is reserved for Lignum itself; choose another", name));
+}
+
+Result<void> check_shard_count(std::uint32_t shards) {
+  if (shards == 0 || shards > kShardsPerStreamMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("shards = {}; a stream has 1 to {}", shards, kShardsPerStreamMax));
+  }
+  return {};
+}
+
+Result<void> check_retention(std::string_view field, std::int64_t value) {
+  if (value < -1) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("{} = {}; it is 0 or more, or -1 for no limit", field, value));
+  }
+  return {};
+}
+
+namespace {
+
+// Limits as users write them.
+std::string print_time(std::int64_t ms) {
+  constexpr std::array<std::pair<std::int64_t, char>, 4> kUnits = {
+      {{86'400'000, 'd'}, {3'600'000, 'h'}, {60'000, 'm'}, {1'000, 's'}}};
+  if (ms < 0) return "forever";
+  for (const auto& [length, unit] : kUnits) {
+    if (ms != 0 && ms % length == 0) return fmt::format("{}{}", ms / length, unit);
+  }
+  return fmt::format("{}ms", ms);
+}
+
+std::string print_bytes(std::int64_t bytes) {
+  return bytes < 0 ? "unlimited" : fmt::format("{}B", bytes);
+}
+
+}  // namespace
+
+Result<void> check_same_settings(const net::StreamRoute& stream, const StreamSettings& wanted) {
+  std::vector<std::string> differ;
+  const auto compare = [&differ](std::string_view name, auto is, const auto& asked, auto print) {
+    if (!asked || *asked == is) return;
+    differ.push_back(fmt::format("{} = {}, not {}", name, print(is), print(*asked)));
+  };
+  compare("shards", stream.shards.size(), wanted.shards, std::identity());
+  compare("retention", stream.retention_ms, wanted.retention_ms, print_time);
+  compare("retention_bytes", stream.retention_bytes, wanted.retention_bytes, print_bytes);
+  for (const auto& [name, value] : wanted.config) {
+    const auto found = stream.config.find(name);
+    compare(name, found == stream.config.end() ? "the default" : found->second,
+            std::optional(value), std::identity());
+  }
+  if (differ.empty()) return {};
+  return fail(Errc::kAlreadyExists,
+              fmt::format("stream '{}' exists with {}", stream.name, fmt::join(differ, ", ")));
+}
+
+}  // namespace lignum::server

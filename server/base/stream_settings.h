@@ -1,0 +1,60 @@
+#pragma once
+
+// Checks the names and settings of streams.
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+
+namespace lignum::server {
+
+// Checks the name, the number of shards and the retention of a stream. Names follow Kafka's rules
+// for topics, and new ones must not begin with '-'.
+
+inline constexpr std::size_t kStreamNameBytesMax = 249;
+inline constexpr std::uint32_t kShardsPerStreamMax = 1024;
+// Limit for the streams of a cluster.
+inline constexpr std::size_t kStreamsMax = 50'000;
+
+// The internal stream whose shards keep the consumer groups. It holds no records.
+inline constexpr std::string_view kConsumersStream = "__consumer_offsets";
+
+// Streams, users and consumer groups follow the same rules. `what` names the kind in the message.
+[[nodiscard]] Result<void> check_name(std::string_view what, std::string_view name);
+[[nodiscard]] Result<void> check_new_name(std::string_view what, std::string_view name);
+
+// Valid: [A-Za-z0-9._-]{1,249}, but not "." or "..". Otherwise kInvalidArgument. The message does
+// not repeat bytes that a terminal could interpret as commands.
+[[nodiscard]] Result<void> check_stream_name(std::string_view name);
+
+// True for the one stream that Lignum keeps for itself, `__consumer_offsets`.
+[[nodiscard]] bool is_internal_stream(std::string_view name);
+
+// The check for a new stream of a user. The name must also not begin with '-', because command
+// lines take that for a flag, nor be that of the internal stream.
+[[nodiscard]] Result<void> check_new_stream_name(std::string_view name);
+
+// Valid: 1 .. kShardsPerStreamMax.
+[[nodiscard]] Result<void> check_shard_count(std::uint32_t shards);
+
+// Valid: -1 (no limit) and 0 or more. `field` names the setting in the message.
+[[nodiscard]] Result<void> check_retention(std::string_view field, std::int64_t value);
+
+// Absent settings were not requested.
+struct StreamSettings {
+  std::optional<std::uint32_t> shards;
+  std::optional<std::int64_t> retention_ms;
+  std::optional<std::int64_t> retention_bytes;
+  net::StreamConfig config{};
+};
+
+// Fails with kAlreadyExists if the stream has other settings than `wanted`. The message names each
+// one.
+[[nodiscard]] Result<void> check_same_settings(const net::StreamRoute& stream,
+                                               const StreamSettings& wanted);
+
+}  // namespace lignum::server

@@ -1,0 +1,392 @@
+#include "server/consumers/consumer_membership.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <iterator>
+#include <limits>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "raft/base/types.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::int64_t kMillisecondUs = 1000;
+// The protocol type does not count in bytes().
+constexpr std::size_t kProtocolTypeBytesMax = 255;
+
+const schema::ConsumerProtocol* find_protocol(const schema::ConsumerMember& member,
+                                              std::string_view name) {
+  const auto found = std::ranges::find(member.protocols(), name, &schema::ConsumerProtocol::name);
+  return found == member.protocols().end() ? nullptr : &*found;
+}
+
+bool has_same_protocols(const schema::ConsumerMember& left, const schema::ConsumerMember& right) {
+  return std::ranges::equal(left.protocols(), right.protocols(), [](const auto& a, const auto& b) {
+    return a.name() == b.name() && a.data() == b.data();
+  });
+}
+
+std::optional<std::string> instance_of(const schema::ConsumerMember& member) {
+  return member.has_instance() ? std::optional(member.instance()) : std::nullopt;
+}
+
+// Replies if somebody waits.
+template <class T, class Value>
+void tell_waiting(Tell<T>& tell, Value value) {
+  if (tell) std::exchange(tell, nullptr)(std::move(value));
+}
+
+}  // namespace
+
+std::optional<std::int64_t> Membership::Member::expiry() const {
+  if (joining || syncing) return std::nullopt;
+  return heard_at + record.session_ms() * kMillisecondUs;
+}
+
+std::size_t Membership::bytes_of(const schema::ConsumerMember& member) {
+  constexpr std::size_t kMemberBytes = 512;
+  std::size_t bytes = kMemberBytes + member.instance().size() + member.client().size();
+  for (const schema::ConsumerProtocol& protocol : member.protocols()) {
+    bytes += sizeof(protocol) + protocol.name().size() + protocol.data().size();
+  }
+  return bytes;
+}
+
+std::size_t Membership::bytes_replaced_by(const schema::ConsumerMember& member) const {
+  const auto former = std::ranges::find_if(members_, [&member](const auto& each) {
+    if (!member.id().empty()) return each.first == member.id();
+    return member.has_instance() && instance_of(each.second.record) == member.instance();
+  });
+  return former == members_.end() ? 0 : former->second.bytes;
+}
+
+Membership::Membership(const schema::ConsumerMembers& stored, std::int64_t now)
+    : phase_(stored.members().empty() ? Phase::kEmpty : Phase::kStable),
+      generation_(stored.generation()),
+      protocol_type_(stored.protocol_type()),
+      protocol_(stored.protocol()),
+      leader_(stored.leader()) {
+  for (const schema::ConsumerMember& each : stored.members()) {
+    members_.emplace(
+        each.id(),
+        Member{.record = each, .bytes = bytes_of(each), .heard_at = now, .inherited = true});
+    bytes_ += bytes_of(each);
+  }
+}
+
+Membership::Members::iterator Membership::find_instance(std::string_view instance) {
+  return std::ranges::find_if(members_, [instance](const auto& each) {
+    return each.second.record.has_instance() && each.second.record.instance() == instance;
+  });
+}
+
+Decision<Membership::Member*> Membership::find(const Claim& claim) {
+  const auto found = members_.find(claim.member);
+  const bool known = found != members_.end();
+  if (known && (!claim.instance || instance_of(found->second.record) == claim.instance)) {
+    found->second.inherited = false;
+    return &found->second;
+  }
+  // The earlier coordinator may have replaced an inherited member by this one, and not stored that.
+  // To be fenced is fatal for a client.
+  const auto holder = claim.instance ? find_instance(*claim.instance) : members_.end();
+  const bool replaced = holder != members_.end() && !holder->second.inherited;
+  return std::unexpected(replaced ? Denial::kFenced : Denial::kUnknownMember);
+}
+
+Decision<Membership::Member*> Membership::hear(const Claim& claim, std::int64_t now) {
+  const Decision<Member*> member = find(claim);
+  if (!member) return member;
+  if (claim.generation != generation_) return std::unexpected(Denial::kOtherGeneration);
+  (*member)->heard_at = now;
+  return member;
+}
+
+Decision<void> Membership::admit(const JoinWish& wish, const Member* former) const {
+  const schema::ConsumerMember& member = wish.member;
+  if (member.session_ms() < kSessionLeastMs || member.session_ms() > kSessionMostMs) {
+    return std::unexpected(Denial::kBadTimeout);
+  }
+  const std::size_t others = members_.size() - (former == nullptr ? 0 : 1);
+  const std::size_t other_bytes = bytes_ - (former == nullptr ? 0 : former->bytes);
+  if (others >= kMembersMax || member.protocols_size() > kProtocolsMax ||
+      other_bytes + bytes_of(member) > kBytesMax) {
+    return std::unexpected(Denial::kFull);
+  }
+  const auto is_common = [&](const schema::ConsumerProtocol& protocol) {
+    return std::ranges::all_of(members_, [&](const auto& each) {
+      return &each.second == former ||
+             find_protocol(each.second.record, protocol.name()) != nullptr;
+    });
+  };
+  if (wish.protocol_type.empty() || wish.protocol_type.size() > kProtocolTypeBytesMax ||
+      (others > 0 && wish.protocol_type != protocol_type_) ||
+      std::ranges::none_of(member.protocols(), is_common)) {
+    return std::unexpected(Denial::kNoCommonProtocol);
+  }
+  return {};
+}
+
+void Membership::join(JoinWish wish, std::string new_id, std::int64_t now, Tell<Generation> tell) {
+  const bool is_new = wish.member.id().empty();
+  auto former = members_.end();
+  if (!is_new) {
+    const auto known = find({.member = wish.member.id(), .instance = instance_of(wish.member)});
+    if (!known) return tell(std::unexpected(known.error()));
+    former = members_.find(wish.member.id());
+  } else if (wish.member.has_instance()) {
+    former = find_instance(wish.member.instance());
+  }
+  const bool has_former = former != members_.end();
+  if (const auto admitted = admit(wish, has_former ? &former->second : nullptr); !admitted) {
+    return tell(std::unexpected(admitted.error()));
+  }
+  // It has lost the reply. A leader that joins a stable group wants to assign again.
+  const bool settled =
+      phase_ == Phase::kAssigning || (phase_ == Phase::kStable && wish.member.id() != leader_);
+  if (!is_new && settled && has_same_protocols(former->second.record, wish.member)) {
+    former->second.heard_at = now;
+    return tell(generation_for(former->first));
+  }
+  if (has_former) remove(former, is_new ? Denial::kFenced : Denial::kRebalancing);
+  if (is_new) wish.member.set_id(std::move(new_id));
+  protocol_type_ = std::move(wish.protocol_type);
+  const std::string id = wish.member.id();
+  const std::size_t bytes = bytes_of(wish.member);
+  bytes_ += bytes;
+  members_.emplace(id, Member{.record = std::move(wish.member),
+                              .bytes = bytes,
+                              .heard_at = now,
+                              .joining = std::move(tell),
+                              .closed = is_new ? std::move(wish.closed) : nullptr});
+  begin_rebalance(now);
+}
+
+Membership::Members::iterator Membership::remove(Members::iterator member, Denial why) {
+  tell_waiting(member->second.joining, std::unexpected(why));
+  tell_waiting(member->second.syncing, std::unexpected(why));
+  bytes_ -= member->second.bytes;
+  return members_.erase(member);
+}
+
+std::int64_t Membership::phase_end(std::int64_t now) const {
+  std::int32_t longest_ms = 0;
+  for (const auto& [id, member] : members_) {
+    longest_ms = std::max(longest_ms, member.record.rebalance_ms());
+  }
+  return now + std::max(longest_ms, kSessionLeastMs) * kMillisecondUs;
+}
+
+void Membership::begin_rebalance(std::int64_t now) {
+  if (phase_ == Phase::kEmpty) gather_until_ = now + kFirstJoinUs;
+  if (phase_ != Phase::kJoining) phase_end_ = phase_end(now);
+  phase_ = Phase::kJoining;
+  // An assignment that is not on its way into the log is of no use any more.
+  if (std::exchange(assigned_, false)) unsaved_ = false;
+  for (auto& [id, member] : members_) {
+    if (member.syncing) member.heard_at = now;
+    tell_waiting(member.syncing, std::unexpected(Denial::kRebalancing));
+  }
+  complete_join_if_due(now);
+}
+
+void Membership::complete_join_if_due(std::int64_t now) {
+  if (gather_until_ && now < *gather_until_ && !members_.empty()) return;
+  gather_until_.reset();
+  const auto has_joined = [](const auto& each) { return each.second.joining != nullptr; };
+  if (now < phase_end_ && !std::ranges::all_of(members_, has_joined)) return;
+  for (auto each = members_.begin(); each != members_.end();) {
+    // Nobody would ever use its id, and its shards would be idle for a whole session.
+    const bool abandoned = each->second.closed != nullptr && *each->second.closed;
+    each = has_joined(*each) && !abandoned ? std::next(each) : remove(each, Denial::kUnknownMember);
+  }
+  generation_ = generation_ == std::numeric_limits<std::int32_t>::max() ? 1 : generation_ + 1;
+  if (members_.empty()) {
+    phase_ = Phase::kEmpty;
+    unsaved_ = true;
+    protocol_.clear();
+    return;
+  }
+  phase_ = Phase::kAssigning;
+  phase_end_ = phase_end(now);
+  unsaved_ = false;
+  protocol_ = choose_protocol();
+  if (!members_.contains(leader_)) leader_ = members_.begin()->first;
+  for (auto& [id, member] : members_) {
+    member.heard_at = now;
+    member.closed = nullptr;
+    member.record.clear_assignment();
+    member.record.clear_shards();
+    tell_waiting(member.joining, generation_for(id));
+  }
+}
+
+// Each member votes for the first of its protocols that all members have.
+std::string Membership::choose_protocol() const {
+  std::map<std::string_view, std::size_t> votes;
+  for (const schema::ConsumerProtocol& protocol : members_.begin()->second.record.protocols()) {
+    const auto has_it = [&](const auto& each) {
+      return find_protocol(each.second.record, protocol.name()) != nullptr;
+    };
+    if (std::ranges::all_of(members_, has_it)) votes.emplace(protocol.name(), 0);
+  }
+  for (const auto& [id, member] : members_) {
+    const auto first = std::ranges::find_if(
+        member.record.protocols(), [&](const auto& each) { return votes.contains(each.name()); });
+    // admit() has seen to it that there is one.
+    ++votes.at(first->name());
+  }
+  const auto most =
+      std::ranges::max_element(votes, {}, [](const auto& each) { return each.second; });
+  return std::string(most->first);
+}
+
+Generation Membership::generation_for(const std::string& member) const {
+  Generation generation{.number = generation_,
+                        .protocol = protocol_,
+                        .leader = leader_,
+                        .member = member,
+                        .peers = {}};
+  if (member != leader_) return generation;
+  for (const auto& [id, each] : members_) {
+    generation.peers.push_back({.id = id,
+                                .instance = instance_of(each.record),
+                                .data = find_protocol(each.record, protocol_)->data()});
+  }
+  return generation;
+}
+
+void Membership::sync(const Claim& claim, std::vector<Assignment> assignments, std::int64_t now,
+                      Tell<std::string> tell) {
+  const Decision<Member*> found = hear(claim, now);
+  if (!found) return tell(std::unexpected(found.error()));
+  Member& member = **found;
+  if (phase_ == Phase::kJoining) return tell(std::unexpected(Denial::kRebalancing));
+  if (phase_ == Phase::kStable) return tell(member.record.assignment());
+  tell_waiting(member.syncing, std::unexpected(Denial::kRebalancing));
+  member.syncing = std::move(tell);
+  if (claim.member == leader_ && !assigned_) assign(std::move(assignments));
+}
+
+void Membership::assign(std::vector<Assignment> assignments) {
+  for (Assignment& assignment : assignments) {
+    const auto found = members_.find(assignment.member);
+    if (found == members_.end()) continue;
+    schema::ConsumerMember& record = found->second.record;
+    record.set_assignment(std::move(assignment.data));
+    record.clear_shards();
+    for (const ShardKey shard : assignment.shards) {
+      schema::ShardName& name = *record.add_shards();
+      name.set_stream(shard.stream.value());
+      name.set_shard(shard.shard.value());
+    }
+  }
+  assigned_ = unsaved_ = true;
+  save_at_ = 0;
+}
+
+std::optional<std::string> Membership::take_unsaved(std::int64_t now) {
+  if (!unsaved_ || saving_ || now < save_at_) return std::nullopt;
+  unsaved_ = false;
+  // A generation without members is followed by one with a higher number.
+  saving_ = generation_;
+  return assigned_ ? record().SerializeAsString() : std::string();
+}
+
+void Membership::saved(Decision<void> outcome, std::int64_t now) {
+  const bool current = std::exchange(saving_, std::nullopt) == generation_;
+  if (current && phase_ == Phase::kEmpty && !outcome) {
+    unsaved_ = true;
+    save_at_ = now + kSaveRetryUs;
+  }
+  if (!current || !assigned_) return;
+  for (auto& [id, member] : members_) {
+    if (member.syncing) member.heard_at = now;
+    if (outcome) {
+      tell_waiting(member.syncing, member.record.assignment());
+    } else {
+      tell_waiting(member.syncing, std::unexpected(outcome.error()));
+      member.record.clear_assignment();
+      member.record.clear_shards();
+    }
+  }
+  if (!outcome) return begin_rebalance(now);
+  assigned_ = false;
+  phase_ = Phase::kStable;
+}
+
+Decision<void> Membership::heartbeat(const Claim& claim, std::int64_t now) {
+  if (const auto member = hear(claim, now); !member) return std::unexpected(member.error());
+  if (phase_ == Phase::kJoining) return std::unexpected(Denial::kRebalancing);
+  return {};
+}
+
+Decision<void> Membership::leave(const Claim& claim, std::int64_t now) {
+  auto member = members_.find(claim.member);
+  if (claim.member.empty() && claim.instance) {
+    member = find_instance(*claim.instance);
+    if (member == members_.end()) return std::unexpected(Denial::kUnknownMember);
+  } else if (const auto known = find(claim); !known) {
+    return std::unexpected(known.error());
+  }
+  remove(member, Denial::kUnknownMember);
+  begin_rebalance(now);
+  return {};
+}
+
+Decision<void> Membership::check_commit(const Claim& claim, std::int64_t now) {
+  if (claim.generation < 0 && members_.empty()) return {};
+  if (const auto member = hear(claim, now); !member) return std::unexpected(member.error());
+  // It knows the new generation, but not yet which shards it owns.
+  if (phase_ == Phase::kAssigning) return std::unexpected(Denial::kRebalancing);
+  return {};
+}
+
+void Membership::on_timer(std::int64_t now) {
+  const bool unassigned = phase_ == Phase::kAssigning && !assigned_ && now >= phase_end_;
+  const std::size_t before = members_.size();
+  for (auto each = members_.begin(); each != members_.end();) {
+    const auto expiry = each->second.expiry();
+    const bool late = expiry && (unassigned || now >= *expiry);
+    each = late ? remove(each, Denial::kUnknownMember) : std::next(each);
+  }
+  if (members_.size() < before || phase_ == Phase::kJoining) begin_rebalance(now);
+}
+
+std::optional<std::int64_t> Membership::deadline() const {
+  std::optional<std::int64_t> first;
+  const auto consider = [&first](std::optional<std::int64_t> time) {
+    if (time && (!first || *time < *first)) first = time;
+  };
+  for (const auto& [id, member] : members_) consider(member.expiry());
+  if (phase_ == Phase::kJoining) consider(gather_until_.value_or(phase_end_));
+  if (phase_ == Phase::kAssigning && !assigned_) consider(phase_end_);
+  if (unsaved_ && !saving_) consider(save_at_);
+  return first;
+}
+
+void Membership::resign() {
+  while (!members_.empty()) remove(members_.begin(), Denial::kNotCoordinator);
+}
+
+schema::ConsumerMembers Membership::record() const {
+  schema::ConsumerMembers record;
+  record.set_generation(generation_);
+  record.set_protocol_type(protocol_type_);
+  record.set_protocol(protocol_);
+  record.set_leader(leader_);
+  for (const auto& [id, member] : members_) *record.add_members() = member.record;
+  return record;
+}
+
+}  // namespace lignum::server

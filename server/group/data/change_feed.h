@@ -1,0 +1,105 @@
+#pragma once
+
+// Tells readers of many shards which shards of a group have changed, so that they need no waiting
+// read for each one (docs/design/0029-many-streams.md).
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/requests.h"
+#include "server/replica/replica.h"
+
+namespace lignum::server {
+
+struct WatchRequest {
+  // A closed time that the reader got from this group, on any replica.
+  TimeUs since = 0;
+  // Selects the streams whose changes are reported. Called on the group's lane.
+  std::function<bool(StreamId)> wanted;
+  // Also replies once the closed time has reached this; the leader commits a mark if necessary.
+  std::optional<TimeUs> close;
+  // Waits for a change until this time. Does not wait if it is in the past.
+  std::int64_t deadline_monotonic_us = 0;
+};
+
+struct WatchOutcome {
+  TimeUs closed_time = 0;
+  // The shards that were appended to, trimmed, sealed or dropped after `since` and up to
+  // `closed_time`, in ascending order. These are shard numbers, not stored numbers of sections.
+  std::vector<ShardKey> changed;
+  // The journal does not contain `since`, so any shard may have changed. `changed` is empty.
+  bool reset = false;
+};
+
+// A journal of the last applied entries of a data group, and the watches that wait on it.
+//
+// Owned by a data group; called on its lane. It keeps no state for a reader between requests: the
+// position in the journal is an append time, which is the same on all replicas. A time that is not
+// in the journal is too old or belongs to another history of the log; both give a reset.
+class ChangeFeed {
+ public:
+  // Limit for the journal, at 32 bytes an entry. Older entries are dropped.
+  static constexpr std::size_t kEntriesMax = 8192;
+  // Limit for waiting watches. Further ones are answered without waiting.
+  static constexpr std::size_t kWatchesMax = 1024;
+  // The journal is freed when it has not been used for this long.
+  static constexpr std::int64_t kRetainUs = 60'000'000;
+
+  // All three must outlive the feed.
+  ChangeFeed(Replica& replica, Ports& ports, ShardReader& reader)
+      : replica_(replica), ports_(ports), reader_(reader) {}
+
+  // Returns the closed time, and starts the journal so that a watch can continue from there.
+  TimeUs position();
+  // Replies when a wanted shard has changed, `close` is reached, or at the deadline. Fails like a
+  // read at the watermark: kNotLeader, kHalted, kSkew.
+  void watch(WatchRequest request, Reply<WatchOutcome> reply);
+
+  // An entry was applied. `changed` is the stored key of the section that it affects, if any.
+  void on_applied(TimeUs append_time, std::optional<ShardKey> changed);
+  // A snapshot has replaced the state. All watches get a reset.
+  void on_restored();
+  // Replies to watches whose deadline has passed. Returns when to call it next.
+  std::optional<std::int64_t> on_timer(const Now& now);
+  // Replies to all watches.
+  void stop();
+  [[nodiscard]] std::size_t parked() const { return parked_.size(); }
+
+ private:
+  struct Change {
+    TimeUs append_time = 0;
+    std::optional<ShardKey> shard;
+  };
+  struct Parked {
+    WatchRequest request;
+    Reply<WatchOutcome> reply;
+  };
+
+  [[nodiscard]] WatchOutcome changes(const WatchRequest& request);
+  // Posts wake(), unless it is posted already.
+  void schedule_wake();
+  // Repeats all parked watches. Those that must still wait are parked again.
+  void wake();
+
+  Replica& replica_;
+  Ports& ports_;
+  ShardReader& reader_;
+  // Consecutive entries up to the last applied one. Empty while the feed is not used.
+  std::deque<Change> journal_;
+  std::int64_t retain_until_ = 0;
+  std::vector<Parked> parked_;
+  // A lower bound for the deadlines of parked_.
+  std::int64_t earliest_deadline_ = 0;
+  bool wake_posted_ = false;
+  bool stopping_ = false;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,707 @@
+#include "server/group/data/data_group.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/buggify.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/output.h"
+#include "server/base/env.h"
+#include "server/base/pending_counts.h"
+#include "server/base/waiters.h"
+#include "server/group/data/retention_manager.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/group.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/group/stream_sizes.h"
+#include "server/replica/housekeeper.h"
+#include "server/replica/replica.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "server/state/shard/admission.h"
+#include "server/state/shard/producer_table.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/format/checksums.h"
+#include "storage/format/record_batch.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+namespace {
+
+Refusal not_applied(Fate fate) {
+  if (fate == Fate::kLost || mutant(Mutant::kUnknownCalledFailed)) {
+    return {.error = Error(Errc::kNotLeader, "the entry was replaced and never happened")};
+  }
+  return {.error = Error(Errc::kUnknownOutcome,
+                         "it was proposed, and whether it was committed is not known")};
+}
+
+Error not_open(ShardKey shard) {
+  return {Errc::kUnavailable, fmt::format("shard {}/{} is not open here yet; retry",
+                                          shard.stream.value(), shard.shard.value())};
+}
+
+AdmissionRequest admission_request(const AppendRequest& request) {
+  return {.shard = request.shard,
+          .record_count = request.summary.record_count,
+          .producer = request.summary.producer,
+          .expected_offset = request.expected_offset,
+          .comeback = request.comeback,
+          .kept_from = request.kept_from};
+}
+
+AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> start) {
+  return {.base_offset = original.base_offset,
+          .append_time = original.append_time,
+          .shard_chain = original.chain,
+          .duplicate = true,
+          .start = start};
+}
+
+}  // namespace
+
+DataGroup::DataGroup(ReplicaParts parts, const AppliedMark& applied,
+                     std::unique_ptr<ShardState> state, Ports& ports, StreamSizes& sizes,
+                     Router& router, DataGroupHooks hooks)
+    : Group(std::move(parts), applied, std::move(state), ports, hooks.damaged),
+      sizes_(sizes),
+      router_(router),
+      hooks_(std::move(hooks)),
+      state_(static_cast<ShardState*>(&machine())),
+      admission_(*state_),
+      reader_(replica_, ports,
+              [this](ShardKey key) -> std::optional<ShardBounds> {
+                const Shard* shard = state_->find(key);
+                if (shard == nullptr) return std::nullopt;
+                return bounds_of(*shard);
+              }),
+      mover_({.replica = replica_,
+              .ports = ports,
+              .state = *state_,
+              .admission = admission_,
+              .router = router,
+              .propose = std::bind_front(&DataGroup::propose_command, this),
+              .when_current = hooks_.catalogue.when_current,
+              .reconcile = hooks_.leads}),
+      load_(ports.now().monotonic_us),
+      retention_news_(replica_.group(), ports, hooks_.name_of),
+      retainer_(
+          replica_, *state_, sizes,
+          [this](Payload command) {
+            return propose_command(std::move(command), EntryUse::kGivesSpaceBack).has_value();
+          },
+          [this](ShardKey key) { return mover_.is_oldest(key); }, retention_news_),
+      coordinator_(
+          replica_, ports, *state_,
+          {.propose = [this](Payload command,
+                             EntryUse use) { return propose_command(std::move(command), use); },
+           .is_deleted = hooks_.is_deleted,
+           .stamped_before =
+               [this](std::int64_t age_ms) {
+                 return retainer_.ages().appended_before(age_ms, ports_.now());
+               }},
+          hooks_.consumer_limits),
+      idle_work_(replica_, ports),
+      members_(replica_, hooks_.catalogue),
+      spread_(replica_, [wanted = hooks_.catalogue.wanted] { return wanted().voters; }) {}
+
+void DataGroup::start(Task settled) {
+  Group::start(std::move(settled));
+  replica_.wake_by(ports_.now().monotonic_us + Retainer::kTickUs);
+}
+
+void DataGroup::stop(Task done) {
+  refuse_queue({.error = Error(Errc::kShuttingDown, "the node is shutting down")});
+  reader_.stop();
+  changes_.stop();
+  coordinator_.end();
+  idle_work_.stop();
+  retention_news_.tell();
+  Group::stop(std::move(done));
+}
+
+void DataGroup::on_admitting() {
+  forget_below_starts();
+  retainer_.on_admitting(ports_.now());
+  admission_.begin();
+  coordinator_.begin();
+  settle();
+  hooks_.leads();
+  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us);
+}
+
+void DataGroup::on_leadership_lost() {
+  admission_.end();
+  mover_.end();
+  coordinator_.end();
+  refuse_queue({.error = Error(Errc::kNotLeader, "leadership of the group ended"),
+                .leader = replica_.other_leader()});
+}
+
+void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
+  if (!request.keeps_order && !replica_.admitting()) {
+    return reply(std::unexpected(not_admitting()));
+  }
+  const bool is_first = queue_.empty();
+  queued_bytes_ += request.batch.size();
+  if (const std::int64_t due = request.not_before_us; due != 0) {
+    delayed_.emplace(due, Queued{.request = std::move(request), .reply = std::move(reply)});
+    return replica_.wake_by(due);
+  }
+  // A delayed append that is due may be an earlier one of the same producer.
+  if (!delayed_.empty()) release_delayed(ports_.now().monotonic_us);
+  enqueue({.request = std::move(request), .reply = std::move(reply)});
+  if (!is_first) return;
+  if (buggify(Buggify::kServerAppendQueued)) {
+    return replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
+  }
+  drain_queue();
+  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us + kSweepUs);
+}
+
+void DataGroup::enqueue(Queued append) {
+  if (queue_.empty() && held_.empty()) next_turns_.clear();
+  std::uint64_t& next_turn = next_turns_[append.request.account];
+  const std::uint64_t turn = std::max(next_turn, virtual_time_);
+  next_turn = turn + append.request.batch.size();
+  queue_.emplace(std::pair(turn, ++arrivals_), std::move(append));
+}
+
+void DataGroup::release_delayed(std::int64_t now_us) {
+  while (!delayed_.empty() && delayed_.begin()->first <= now_us) {
+    enqueue(std::move(delayed_.extract(delayed_.begin()).mapped()));
+  }
+}
+
+bool DataGroup::is_in_transition(ShardKey shard) const {
+  if (!replica_.admitting()) {
+    // A new leader is known to clients before it has applied its no-op.
+    return replica_.core().role() == raft::Role::kLeader && !replica_.halted() &&
+           replica_.refusal().code() != Errc::kShuttingDown;
+  }
+  // A transfer of leadership may be given up.
+  if (replica_.core().transferring() || mover_.holds_appends()) return true;
+  return state_->find(shard) == nullptr ? !hooks_.is_deleted(shard.stream)
+                                        : admission_.is_sealing(shard);
+}
+
+void DataGroup::drain_queue() {
+  for (auto each = held_.begin(); each != held_.end();) {
+    if (is_in_transition(each->first)) {
+      ++each;
+      continue;
+    }
+    queue_.merge(each->second);
+    each = held_.erase(each);
+  }
+  while (!queue_.empty() && serve_first()) {
+  }
+}
+
+DataGroup::Queued DataGroup::take_first() {
+  virtual_time_ = std::max(virtual_time_, queue_.begin()->first.first);
+  Queued first = std::move(queue_.begin()->second);
+  queue_.erase(queue_.begin());
+  queued_bytes_ -= first.request.batch.size();
+  return first;
+}
+
+bool DataGroup::serve_first() {
+  const AppendRequest& request = queue_.begin()->second.request;
+  const auto reject = [this](Refusal refusal) {
+    take_first().reply(std::unexpected(std::move(refusal)));
+    return true;
+  };
+  if (request.keeps_order) {
+    if (held_.contains(request.shard) || is_in_transition(request.shard)) {
+      Queue& held = held_[request.shard];
+      held.insert(queue_.extract(queue_.begin()));
+      return true;
+    }
+    const Shard* const shard = state_->find(request.shard);
+    if (shard != nullptr && shard->successor) {
+      forward(take_first(), *shard->successor);
+      return true;
+    }
+  }
+  if (!replica_.admitting()) return reject(not_admitting());
+  if (mover_.holds_appends()) {
+    return reject({.error = Error(Errc::kUnavailable,
+                                  "the group was recovered, and takes appends once group "
+                                  "0 has answered for 10 s; retry")});
+  }
+  const storage::Room room = replica_.room(request.batch.size());
+  disk_full_ = room == storage::Room::kNoSpace;
+  if (room == storage::Room::kPreparing) {
+    if (const auto stall = replica_.checkpoint_stall()) return reject({.error = *stall});
+    replica_.wake_by(ports_.now().monotonic_us + kRoomPollUs);
+    return false;
+  }
+  if (room != storage::Room::kReady) return reject({.error = replica_.room_error()});
+  // The next entry that is applied ends both waits.
+  if (!replica_.core().has_room(request.batch.size() + kCommandReserveBytes) ||
+      !replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
+    return false;
+  }
+  Queued first = take_first();
+  admit(std::move(first.request), std::move(first.reply));
+  return true;
+}
+
+void DataGroup::forward(Queued append, const net::Section& successor) {
+  append.request.shard = net::stored_key(net::shard_of(append.request.shard), successor.number);
+  const auto shared = std::make_shared<Queued>(std::move(append));
+  const auto sent = router_.on_group(successor.group, [shared](DataGroup& next) {
+    next.append(std::move(shared->request), std::move(shared->reply));
+  });
+  if (!sent) shared->reply(std::unexpected(sent.error()));
+}
+
+void DataGroup::sweep_queue(const Now& now) {
+  sweep_at_ = now.monotonic_us + kSweepUs;
+  // Replies are sent last, because they may append again.
+  std::vector<Reply<AppendOutcome>> ended;
+  const auto sweep = [&](Queue& appends) {
+    for (auto each = appends.begin(); each != appends.end();) {
+      const AppendRequest& request = each->second.request;
+      if (request.deadline_monotonic_us <= now.monotonic_us ||
+          (request.abandoned && *request.abandoned) || buggify(Buggify::kServerAppendAbandoned)) {
+        queued_bytes_ -= request.batch.size();
+        ended.push_back(std::move(each->second.reply));
+        each = appends.erase(each);
+      } else {
+        ++each;
+      }
+    }
+  };
+  for (auto& [shard, appends] : held_) sweep(appends);
+  std::erase_if(held_, [](const auto& each) { return each.second.empty(); });
+  sweep(queue_);
+  std::erase_if(next_turns_, [this](const auto& each) { return each.second <= virtual_time_; });
+  for (Reply<AppendOutcome>& reply : ended) {
+    reply(refuse(Errc::kTimeout,
+                 fmt::format("the append timed out in the queue of group {} and was not stored; "
+                             "retry",
+                             replica_.group().value())));
+  }
+}
+
+void DataGroup::refuse_queue(const Refusal& refusal) {
+  release_delayed(std::numeric_limits<std::int64_t>::max());
+  auto held = std::exchange(held_, {});
+  Queue queued = std::exchange(queue_, {});
+  if (!mutant(Mutant::kQueuedBytesLeak)) queued_bytes_ = 0;
+  for (auto& [shard, appends] : held) {
+    for (auto& [turn, each] : appends) each.reply(std::unexpected(refusal));
+  }
+  for (auto& [turn, each] : queued) each.reply(std::unexpected(refusal));
+}
+
+std::optional<Offset> DataGroup::known_start(const AdmissionRequest& request) const {
+  const Shard* const shard = state_->find(request.shard);
+  const bool known =
+      shard != nullptr && (shard->start > shard->first || request.kept_from >= shard->first);
+  return known ? std::optional(shard->start) : std::nullopt;
+}
+
+void DataGroup::admit(AppendRequest request, Reply<AppendOutcome> reply) {
+  const AdmissionVerdict verdict = admission_.decide(admission_request(request));
+  if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
+    return propose_batch(std::move(request), std::move(reply), admitted->base_offset);
+  }
+  if (const auto* applied = std::get_if<DuplicateApplied>(&verdict)) {
+    return reply(duplicate_of(applied->original, known_start(admission_request(request))));
+  }
+  if (const auto* in_flight = std::get_if<DuplicateInFlight>(&verdict)) {
+    return await_original(in_flight->original, request, std::move(reply));
+  }
+  refuse_when_applied(std::get<Refused>(verdict), request, std::move(reply));
+}
+
+void DataGroup::propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base) {
+  const BatchSummary& summary = request.summary;
+  Entry entry;
+  entry.payload = std::move(request.batch);
+  patch_base_offset(entry.payload.unshare(), base);
+  entry.header.kind = EntryKind::kBatch;
+  entry.header.shard = request.shard;
+  entry.header.base_offset = base;
+  entry.header.record_count = summary.record_count;
+  entry.header.level_mask = summary.level_mask;
+  entry.header.event_time_min = summary.event_time_min;
+  entry.header.event_time_max = summary.event_time_max;
+  entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
+  entry.header.payload_crc = crc32c(entry.payload.bytes());
+  const auto id = replica_.propose(std::move(entry));
+  if (!id) return reply(refuse(id.error()));
+  admission_.accepted(admission_request(request), base, *id);
+  const auto waits = replica_.wait_for(
+      *id, request.deadline_monotonic_us,
+      [this, wanted = admission_request(request), base,
+       reply = std::move(reply)](Fate fate) mutable {
+        if (fate != Fate::kApplied) return reply(std::unexpected(not_applied(fate)));
+        const Shard* state = state_->find(wanted.shard);
+        reply(AppendOutcome{.base_offset = base,
+                            .append_time = replica_.closed_time(),
+                            .shard_chain = state == nullptr ? Hash128{} : state->chain,
+                            .start = known_start(wanted)});
+      });
+  CHECK(waits.has_value());
+}
+
+void DataGroup::await_original(LogId original, const AppendRequest& request,
+                               Reply<AppendOutcome> reply) {
+  const auto waits = replica_.wait_for(
+      original, request.deadline_monotonic_us,
+      [this, wanted = admission_request(request), reply = std::move(reply)](Fate fate) mutable {
+        if (fate != Fate::kApplied) return reply(std::unexpected(not_applied(fate)));
+        // Over what is applied alone, and whoever leads now.
+        Admission judge(*state_);
+        judge.begin();
+        const AdmissionVerdict verdict = judge.decide(wanted);
+        if (const auto* applied = std::get_if<DuplicateApplied>(&verdict)) {
+          return reply(duplicate_of(applied->original, known_start(wanted)));
+        }
+        // Five later batches of the same producer were applied meanwhile, or the shard went.
+        reply(std::unexpected(not_applied(Fate::kUnknown)));
+      });
+  CHECK(waits.has_value());
+}
+
+void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest& request,
+                                    Reply<AppendOutcome> reply) {
+  const auto answer = [this, shard = request.shard, error = refused.error] {
+    Refusal refusal{.error = error};
+    if (const Shard* state = state_->find(shard)) {
+      refusal.bounds = bounds_of(*state);
+    }
+    return refusal;
+  };
+  const std::int64_t deadline = request.deadline_monotonic_us;
+  if (mutant(Mutant::kRefusalNotConfirmed)) return reply(std::unexpected(answer()));
+  if (!refused.rests_on || refused.rests_on->index <= replica_.applied().index) {
+    return refuse_when_confirmed<AppendOutcome>(deadline, answer, std::move(reply));
+  }
+  const auto waits = replica_.wait_for(
+      *refused.rests_on, deadline,
+      [this, answer, deadline, reply = std::move(reply)](Fate fate) mutable {
+        if (fate == Fate::kApplied) {
+          return refuse_when_confirmed<AppendOutcome>(deadline, answer, std::move(reply));
+        }
+        // This batch was never admitted, whatever became of those before it.
+        reply(refuse(Errc::kUnavailable, "what the answer rests on was not committed; retry"));
+      });
+  CHECK(waits.has_value());
+}
+
+template <class T>
+void DataGroup::refuse_when_confirmed(std::int64_t deadline_monotonic_us,
+                                      std::function<Refusal()> answer, Reply<T> reply) {
+  // Alone, nobody else can have led.
+  if (replica_.leads_alone()) return reply(std::unexpected(answer()));
+  replica_.confirm_read(deadline_monotonic_us, [this, answer = std::move(answer),
+                                                reply = std::move(reply)](
+                                                   const Result<void>& confirmed) mutable {
+    if (confirmed) return reply(std::unexpected(answer()));
+    // It was never admitted, and may be tried elsewhere.
+    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+  });
+}
+
+void DataGroup::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
+  const Shard* shard = state_->find(request.shard);
+  // That a place lies above the end may only be said by a node that is not behind.
+  const bool above = shard != nullptr && request.from > shard->next && replica_.admitting();
+  if ((!request.linearizable && !above) || replica_.leads_alone()) {
+    return reader_.read(request, std::move(reply));
+  }
+  reader_.read_when_confirmed(request, std::move(reply));
+}
+
+OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& request) const {
+  OffsetsOutcome outcome{.bounds = bounds_of(shard), .offset = std::nullopt};
+  outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
+  if (request.with_bytes) {
+    outcome.bytes = replica_.log().shard_bytes_below(request.shard, shard.next).value_or(0);
+  }
+  if (request.at) {
+    const auto found = replica_.log().find_time(request.shard, *request.at);
+    // What is not applied is not there yet, and what was trimmed not any more.
+    Offset first = std::max(found.value_or(shard.next), shard.start);
+    // Where the record before is not here, it may be as young: too early rather than too late.
+    if (found && first > shard.start &&
+        !replica_.log().append_time_at(request.shard, Offset(first.value() - 1))) {
+      first = shard.start;
+    }
+    if (first < shard.next) outcome.offset = first;
+  } else if (request.from && std::max(*request.from, shard.start) < shard.next) {
+    outcome.offset = std::max(*request.from, shard.start);
+  }
+  if (outcome.offset) {
+    outcome.offset_time = replica_.log().append_time_at(request.shard, *outcome.offset);
+  }
+  return outcome;
+}
+
+void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
+  const auto answer = [this, request](Reply<OffsetsOutcome> back) {
+    const Shard* shard = state_->find(request.shard);
+    if (shard == nullptr) return back(refuse(not_open(request.shard)));
+    back(offsets_now(*shard, request));
+  };
+  if (!request.linearizable || replica_.leads_alone()) return answer(std::move(reply));
+  replica_.confirm_read(
+      request.confirm_by_monotonic_us,
+      [this, answer, reply = std::move(reply)](const Result<void>& confirmed) mutable {
+        if (confirmed) return answer(std::move(reply));
+        reply(std::unexpected(
+            Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+      });
+}
+
+void DataGroup::when_confirmed(std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  if (replica_.leads_alone()) return reply(Done{});
+  replica_.confirm_read(deadline_monotonic_us, [this, reply = std::move(reply)](
+                                                   const Result<void>& confirmed) mutable {
+    if (confirmed) return reply(Done{});
+    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+  });
+}
+
+std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key) const {
+  const Shard* shard = state_->find(key);
+  if (shard == nullptr) return refuse(not_open(key));
+  return ShardStatusOutcome{.bounds = bounds_of(*shard),
+                            .bytes = replica_.log().shard_bytes_below(key, shard->next).value_or(0),
+                            .last_append = shard->last_append,
+                            .chain = shard->chain,
+                            .producers = static_cast<std::uint32_t>(shard->producers.size())};
+}
+
+void DataGroup::trim(ShardKey key, Offset before, std::int64_t deadline_monotonic_us,
+                     Reply<TrimOutcome> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  const Shard* shard = state_->find(key);
+  if (shard == nullptr) return reply(refuse(not_open(key)));
+  if (shard->successor) {
+    if (before > shard->successor->first)
+      return reply(refuse(Errc::kUnavailable, "the shard has moved; retry"));
+    before = std::min(before, shard->next);
+  }
+  // A slip: clamped, it would delete everything.
+  if (before > shard->next) {
+    return reply(std::unexpected(
+        Refusal{.error = Error(Errc::kOffsetOutOfRange,
+                               fmt::format("offset {} is above the end, {}: nothing was trimmed",
+                                           before.value(), shard->next.value())),
+                .bounds = bounds_of(*shard)}));
+  }
+  if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
+  const auto id = propose_command(encode_trim_shard(key, before), EntryUse::kGivesSpaceBack);
+  if (!id) return reply(refuse(id.error()));
+  const auto waits = replica_.wait_for(*id, deadline_monotonic_us,
+                                       [before, reply = std::move(reply)](Fate fate) mutable {
+                                         if (fate != Fate::kApplied)
+                                           return reply(std::unexpected(not_applied(fate)));
+                                         reply(TrimOutcome{.start = before});
+                                       });
+  CHECK(waits.has_value());
+}
+
+Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, TimeUs stamp_least) {
+  if (!replica_.admitting()) return std::unexpected(replica_.refusal());
+  TRY(hooks_.understood(version_of_shard_command(command.bytes())));
+  if (!replica_.can_wait()) return fail(Errc::kOverloaded, "too many requests wait; retry");
+  switch (replica_.room(command.size(), use)) {
+    case storage::Room::kReady:
+      break;
+    case storage::Room::kPreparing:
+      if (const auto stall = replica_.checkpoint_stall()) return std::unexpected(*stall);
+      return fail(Errc::kOverloaded, "a segment is being prepared; retry");
+    case storage::Room::kNoSpace:
+    case storage::Room::kFailed:
+      return std::unexpected(replica_.room_error());
+  }
+  return propose_entry(std::move(command), stamp_least);
+}
+
+void DataGroup::answer_after(const Result<std::optional<LogId>>& last,
+                             std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  if (!last) return reply(refuse(last.error()));
+  const std::optional<LogId>& id = *last;
+  if (!id) return reply(Done{});
+  const auto waits =
+      replica_.wait_for(*id, deadline_monotonic_us, [reply = std::move(reply)](Fate fate) mutable {
+        if (fate != Fate::kApplied) return reply(std::unexpected(not_applied(fate)));
+        reply(Done{});
+      });
+  CHECK(waits.has_value());
+}
+
+void DataGroup::on_applied(const Entry& entry) {
+  admission_.applied(entry);
+  if (entry.header.kind == EntryKind::kBatch && replica_.admitting()) {
+    router_.appended().records += entry.header.record_count;
+    router_.appended().bytes += entry.payload.size();
+    load_.add(entry);
+  }
+  std::optional<ShardKey> changed;
+  if (entry.header.kind == EntryKind::kBatch) changed = entry.header.shard;
+  if (entry.header.kind == EntryKind::kCommand) {
+    coordinator_.charge_memory();
+    if (const auto shard = shard_of_command(entry.payload.bytes())) {
+      forget_below_start(*shard);
+      reader_.on_bounds_changed(*shard);
+      mover_.on_applied(*shard);
+      changed = shard;
+    }
+  }
+  changes_.on_applied(entry.header.append_time, changed);
+  reader_.on_applied(entry);
+  // The queue is drained by the timer, because the replica is in the middle of applying.
+  if (has_queued()) replica_.wake_by(ports_.now().monotonic_us);
+}
+
+std::optional<std::int64_t> DataGroup::on_timer(const Now& now) {
+  release_delayed(now.monotonic_us);
+  if (has_queued() && now.monotonic_us >= sweep_at_) sweep_queue(now);
+  drain_queue();
+  if (starts_untold_) forget_below_starts();
+  // It wants to be called every second, as the next one does.
+  std::int64_t next = retainer_.on_timer(now);
+  spread_.on_tick(now);
+  idle_work_.on_tick(now);
+  load_.on_tick(now.monotonic_us);
+  mover_.on_tick(now);
+  if (const auto keeper_wants = members_.on_timer(now)) next = std::min(next, *keeper_wants);
+  if (const auto watches_want = changes_.on_timer(now)) next = std::min(next, *watches_want);
+  if (const auto reader_wants = reader_.on_timer(now)) next = std::min(next, *reader_wants);
+  if (const auto members_want = coordinator_.on_timer(now)) next = std::min(next, *members_want);
+  if (has_queued()) next = std::min(next, sweep_at_);
+  if (!delayed_.empty()) next = std::min(next, delayed_.begin()->first);
+  return next;
+}
+
+Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSettings>& wanted) {
+  std::optional<LogId> last;
+  for (const ShardSettings& settings : wanted) {
+    const Shard* shard = state_->find(settings.key);
+    if (shard != nullptr && shard->retention_ms == settings.retention_ms &&
+        shard->retention_bytes == settings.retention_bytes) {
+      continue;
+    }
+    if (shard == nullptr && state_->shards().size() >= ShardState::kShardsMax) {
+      return fail(Errc::kOverloaded, "the group holds as many shards as it may");
+    }
+    // New settings of an open shard may be what frees a full disk.
+    const EntryUse use = shard == nullptr ? EntryUse::kTakesSpace : EntryUse::kGivesSpaceBack;
+    Payload command = encode_open_shard(settings);
+    if (shard == nullptr && net::section_of(settings.key) > 0) {
+      // It was taken before it was listed, so a recovery from a lost quorum has lost it.
+      Shard before;
+      before.next = settings.start;
+      before.retention_ms = settings.retention_ms;
+      before.retention_bytes = settings.retention_bytes;
+      command = encode_take_shard(settings.key, before, settings.after);
+    }
+    TRY_ASSIGN(id, propose_command(std::move(command), use, settings.after + 1));
+    last = id;
+  }
+  return last;
+}
+
+void DataGroup::open_shards(const std::vector<ShardSettings>& wanted,
+                            std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  answer_after(propose_opens(wanted), deadline_monotonic_us, std::move(reply));
+}
+
+Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& table) {
+  std::optional<LogId> last;
+  for (const auto& [key, shard] : state_->shards()) {
+    const net::StreamRoute* const stream = table.find(net::shard_of(key));
+    const bool unlisted = mutant(Mutant::kUnlistedSectionDropped) && stream != nullptr &&
+                          net::section_of(key) > stream->newest(net::shard_of(key).shard).number;
+    if (!table.is_deleted(key.stream) && !unlisted) continue;
+    TRY_ASSIGN(id, propose_command(encode_drop_shard(key), EntryUse::kGivesSpaceBack));
+    admission_.dropping(key, id);
+    last = id;
+  }
+  return last;
+}
+
+void DataGroup::reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
+                          std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  // What is dropped may make the room that is missing for what is to be opened.
+  const auto dropped = propose_drops(table);
+  const auto opened = propose_opens(wanted);
+  mover_.look_at_all();
+  answer_after(dropped && (!opened || *opened) ? opened : dropped, deadline_monotonic_us,
+               std::move(reply));
+}
+
+bool DataGroup::disk_full() const {
+  // Since then the log has gone on trying.
+  const auto& error = replica_.log().prepare_error();
+  return disk_full_ && error && error->code() == Errc::kNoSpace;
+}
+
+void DataGroup::on_restored() {
+  forget_below_starts();
+  reader_.on_restored();
+  changes_.on_restored();
+  mover_.on_restored();
+}
+
+void DataGroup::forget_sizes() {
+  for (const auto& [key, shard] : state_->shards()) sizes_.forget(key);
+}
+
+void DataGroup::forget_below_starts() {
+  if (replica_.log().last().index > replica_.applied().index) return;
+  starts_untold_ = false;
+  for (const ShardKey key : replica_.log().shards()) forget_below_start(key);
+}
+
+// Tells the log what no reader needs any more.
+void DataGroup::forget_below_start(ShardKey key) {
+  const Shard* shard = state_->find(key);
+  if (shard == nullptr) sizes_.forget(key);
+  if (shard != nullptr && shard->start == Offset(0)) return;
+  replica_.log().set_shard_start(
+      key, shard == nullptr ? Offset(std::numeric_limits<std::uint64_t>::max()) : shard->start,
+      replica_.applied().index);
+  retainer_.space_freed();
+}
+
+OpenWork DataGroup::open_work() const {
+  OpenWork work = replica_.open_work();
+  work.reads_parked = reader_.parked() + changes_.parked();
+  work.appends_queued = queue_.size();
+  for (const auto& [shard, appends] : held_) work.appends_queued += appends.size();
+  work.queued_bytes = queued_bytes_;
+  work.in_flight = admission_.in_flight();
+  return work;
+}
+
+}  // namespace lignum::server

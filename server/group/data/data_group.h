@@ -1,0 +1,241 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/base/pending_counts.h"
+#include "server/base/waiters.h"
+#include "server/consumers/coordinator.h"
+#include "server/group/data/change_feed.h"
+#include "server/group/data/idle_work.h"
+#include "server/group/data/load_meter.h"
+#include "server/group/data/retention_manager.h"
+#include "server/group/data/shard_mover.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/group.h"
+#include "server/group/membership_reconciler.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/group/stream_sizes.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/admission.h"
+#include "server/state/shard/shard_state.h"
+
+namespace lignum::server {
+
+// Functions of the seat that a data group calls, on its own lane.
+struct DataGroupHooks {
+  // This replica begins to admit, so its shards must be reconciled with the catalogue.
+  std::function<void()> leads = [] {};
+  // The replica was halted because its log cannot be read.
+  std::function<void()> damaged = [] {};
+  MemberKeeper::Catalogue catalogue{};
+  // Fails if a node of the cluster does not understand commands of this version. Nodes without a
+  // replica count, too: they may get one, with this log.
+  std::function<Result<void>(std::uint32_t)> understood = [](std::uint32_t /*version*/) {
+    return Result<void>();
+  };
+  // Returns a stream's name.
+  std::function<std::string(StreamId)> name_of = [](StreamId /*stream*/) { return std::string(); };
+  // True if it is certain that the stream was deleted.
+  std::function<bool(StreamId)> is_deleted = [](StreamId /*stream*/) { return false; };
+  ConsumerLimits consumer_limits{};
+};
+
+// A Raft group that holds shards of streams and serves all requests for them.
+//
+// Owned by the group's seat. Stays on one lane, where every method is called. It connects the
+// replica (order and durability), the shard state (applied entries), the admission (which appends
+// are accepted, given the entries applied and in flight) and the reader. Each request gets exactly
+// one reply; nothing blocks.
+//
+// The path of an append, one step per batch, without touching its records:
+//   admission -> base offset -> stamp -> propose -> (flush, commit, apply) -> reply
+// A refusal that depends on entries in flight is sent only after they are applied (rule A3).
+//
+// A busy group never refuses an append, because a later one could overtake it. Appends wait in
+// order, until their deadlines, while a segment is being prepared or too much is uncommitted.
+// Accounts take turns by bytes (start-time fair queueing; Goyal, Vin and Cheng, 1996), each in
+// order. The queue has no limit of its own, because every batch holds a grant of the memory pool
+// (docs/design/0023-back-pressure.md). If the disk is full, appends are
+// refused with kNoSpace, and everything else continues.
+//
+// Every ShardKey here is the stored key of a section (net/routing/sections.h).
+class DataGroup final : public Group {
+ public:
+  // How often the group checks whether a segment is ready for queued appends.
+  static constexpr std::int64_t kRoomPollUs = 500;
+  // How often it looks for queued appends that are late or abandoned.
+  static constexpr std::int64_t kSweepUs = 50'000;
+  // Appends leave this much of the uncommitted window to commands, which do not queue.
+  static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
+
+  // `state` contains all entries up to `applied`.
+  DataGroup(ReplicaParts parts, const AppliedMark& applied, std::unique_ptr<ShardState> state,
+            Ports& ports, StreamSizes& sizes, Router& router, DataGroupHooks hooks);
+
+  void start(Task settled) override;
+  // The node deletes its replica: the sizes of its shards no longer count here.
+  void forget_sizes();
+  // Replies to all waiting and parked requests first.
+  void stop(Task done) override;
+
+  void append(AppendRequest request, Reply<AppendOutcome> reply);
+  void read(const ReadRequest& request, Reply<ReadOutcome> reply);
+  // Replies to the waiting reads of a shard that were called off (ReadRequest::called_off).
+  void wake_reads(ShardKey shard) { reader_.wake(shard); }
+  void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
+  // The same from the applied state, without a confirmation. `shard` is that of the request.
+  [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request) const;
+  // Replies when the applied state has everything that was committed before the call, on any node.
+  void when_confirmed(std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  // Becomes false when the group is destroyed. Read it on the lane.
+  [[nodiscard]] std::shared_ptr<const bool> alive() const { return lifetime_.flag(); }
+  // Tells readers which shards have changed.
+  [[nodiscard]] ChangeFeed& changes() { return changes_; }
+  [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
+  // Deletes the records below `before`. kOffsetOutOfRange if that is above the watermark.
+  void trim(ShardKey shard, Offset before, std::int64_t deadline_monotonic_us,
+            Reply<TrimOutcome> reply);
+
+  // Makes the shards of this group match the catalogue `table`, which lists `wanted` for it: opens
+  // missing shards, updates the settings of open ones, and drops those of deleted streams. Others
+  // are kept, because they are newer than the table. Idempotent. Replies when all changes are
+  // applied, or at once if nothing has to change.
+  void reconcile(const std::vector<ShardSettings>& wanted, const net::RoutingTable& table,
+                 std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  // Like reconcile(), but drops nothing.
+  void open_shards(const std::vector<ShardSettings>& wanted, std::int64_t deadline_monotonic_us,
+                   Reply<Done> reply);
+
+  // Serves the consumer groups that the shards of this group keep.
+  [[nodiscard]] Coordinator& coordinator() { return coordinator_; }
+
+  // Takes shards from other groups.
+  [[nodiscard]] ShardMover& mover() { return mover_; }
+  // What the shards have taken lately, while this replica led.
+  [[nodiscard]] std::map<ShardKey, AppendRate> load() const {
+    return load_.rates(ports_.now().monotonic_us);
+  }
+  // The members are not yet those that the catalogue wants.
+  [[nodiscard]] bool changes_members() const { return !members_.complete(); }
+
+  [[nodiscard]] OpenWork open_work() const override;
+  [[nodiscard]] std::size_t shard_count() const { return state_->shards().size(); }
+  // The applied state, for observers such as the simulator. Call on the lane.
+  [[nodiscard]] const ShardState& state() const { return *state_; }
+  // Appends are refused because the disk is full.
+  [[nodiscard]] bool disk_full() const;
+
+ private:
+  struct Queued {
+    AppendRequest request;
+    Reply<AppendOutcome> reply;
+  };
+  // By turn: the virtual time in bytes, and then the order of arrival.
+  using Queue = std::map<std::pair<std::uint64_t, std::uint64_t>, Queued>;
+
+  void on_admitting() override;
+  void on_leadership_lost() override;
+  void on_applied(const Entry& entry) override;
+  void on_restored() override;
+  std::optional<std::int64_t> on_timer(const Now& now) override;
+
+  [[nodiscard]] bool has_queued() const {
+    return !queue_.empty() || !held_.empty() || !delayed_.empty();
+  }
+  // True while the shard takes no appends, but is about to take them or to pass them on.
+  [[nodiscard]] bool is_in_transition(ShardKey shard) const;
+  // Gives the append its turn in queue_.
+  void enqueue(Queued append);
+  // Moves the delayed appends that are due to the queue.
+  void release_delayed(std::int64_t now_us);
+  // Serves queued appends in order, until one has to wait for room.
+  void drain_queue();
+  // Serves the first append of queue_. Returns false if it has to wait for room.
+  [[nodiscard]] bool serve_first();
+  Queued take_first();
+  // Passes an append to the next section of its shard, or refuses it if that is not on this node.
+  void forward(Queued append, const net::Section& successor);
+  // Refuses the queued appends that are late or abandoned.
+  void sweep_queue(const Now& now);
+  void refuse_queue(const Refusal& refusal);
+  // Decides about an append and proposes it. The log has room for it.
+  void admit(AppendRequest request, Reply<AppendOutcome> reply);
+  void propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base);
+  void refuse_when_applied(const Refused& refused, const AppendRequest& request,
+                           Reply<AppendOutcome> reply);
+  // Sends `answer()` once it is certain that no other leader could answer differently (rule A3).
+  template <class T>
+  void refuse_when_confirmed(std::int64_t deadline_monotonic_us, std::function<Refusal()> answer,
+                             Reply<T> reply);
+  // The first offset that a shard keeps. Empty if it may lie in an older section.
+  [[nodiscard]] std::optional<Offset> known_start(const AdmissionRequest& request) const;
+  void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
+  // kUnsupported if a node does not understand the command, because its replica would halt.
+  [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
+                                              TimeUs stamp_least = 0);
+  // Replies after the entry `last` is applied, or at once if `last` is empty.
+  void answer_after(const Result<std::optional<LogId>>& last, std::int64_t deadline_monotonic_us,
+                    Reply<Done> reply);
+  // Both return the last proposed entry, or nothing if there is nothing to change.
+  Result<std::optional<LogId>> propose_opens(const std::vector<ShardSettings>& wanted);
+  Result<std::optional<LogId>> propose_drops(const net::RoutingTable& table);
+  // Tells the log which entries of a shard are no longer needed.
+  void forget_below_start(ShardKey shard);
+  // The same for every shard in the log, including those dropped before the last start. Waits until
+  // the whole log is applied, because entries also open shards.
+  void forget_below_starts();
+
+  StreamSizes& sizes_;
+  Router& router_;
+  DataGroupHooks hooks_;
+  // Owned by the base class.
+  ShardState* const state_;
+  Admission admission_;
+  ShardReader reader_;
+  ChangeFeed changes_{replica_, ports_, reader_};
+  ShardMover mover_;
+  LoadMeter load_;
+  RetentionNews retention_news_;
+  Retainer retainer_;
+  Coordinator coordinator_;
+  IdleWork idle_work_;
+  MemberKeeper members_;
+  LeaderSpread spread_;
+  Queue queue_;
+  // The latest turn that was served, and the earliest next turn of the accounts that are ahead of
+  // it.
+  std::uint64_t virtual_time_ = 0;
+  std::map<std::string, std::uint64_t> next_turns_;
+  std::uint64_t arrivals_ = 0;
+  // Appends that have left queue_ and wait for a shard in transition, so that they do not block
+  // other shards. They keep their turns. No list is empty.
+  std::map<ShardKey, Queue> held_;
+  // Appends that have not entered queue_ yet, by AppendRequest::not_before_us.
+  std::multimap<std::int64_t, Queued> delayed_;
+  // Of all three.
+  std::size_t queued_bytes_ = 0;
+  std::int64_t sweep_at_ = 0;
+  // The last append that checked for room found the disk full.
+  bool disk_full_ = false;
+  // forget_below_starts() must still be done after the start.
+  bool starts_untold_ = true;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

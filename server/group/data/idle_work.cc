@@ -1,0 +1,65 @@
+#include "server/group/data/idle_work.h"
+
+#include <fmt/format.h>
+
+#include <memory>
+#include <utility>
+
+#include "raft/base/error.h"
+#include "server/base/env.h"
+
+namespace lignum::server {
+
+void IdleWork::on_tick(const Now& now) {
+  if (stopped_ || now.monotonic_us < next_look_) return;
+  // A little less, or every second tick would come too early.
+  next_look_ = now.monotonic_us + kLookEveryUs * 9 / 10;
+  if (std::exchange(unpublished_, false)) return publish();
+  if (job_ == nullptr) run_next();
+}
+
+void IdleWork::stop() {
+  stopped_ = true;
+  if (job_ != nullptr) job_->cancel();
+}
+
+void IdleWork::run_next() {
+  if (replica_.halted()) return;
+  job_ = replica_.log().take_idle(replica_.applied().index);
+  if (job_ == nullptr) return;
+  ports_.run(
+      Pool::kIdle, [job = job_] { return job->run(); },
+      [this, alive = lifetime_.flag()](const Result<void>& outcome) {
+        if (!*alive || stopped_) return;
+        if (!outcome) return complete(outcome);
+        publish();
+      });
+}
+
+void IdleWork::publish() {
+  auto begun = std::make_shared<bool>(false);
+  ports_.run(
+      Pool::kBackground,
+      [job = job_, begun] {
+        *begun = true;
+        return job->publish();
+      },
+      [this, alive = lifetime_.flag(), begun](const Result<void>& outcome) {
+        if (!*alive || stopped_) return;
+        unpublished_ = !*begun;
+        if (*begun) complete(outcome);
+      });
+}
+
+void IdleWork::complete(const Result<void>& outcome) {
+  const auto kept = replica_.log().complete_idle(*std::exchange(job_, nullptr), outcome);
+  if (outcome) return run_next();
+  next_look_ = ports_.now().monotonic_us + kPauseUs;
+  if (kept) return;
+  ports_.report(Severity::kWarn,
+                fmt::format("group {}: a segment stays without a finder or unpacked until the next "
+                            "start: {}",
+                            replica_.group().value(), kept.error().message()));
+}
+
+}  // namespace lignum::server

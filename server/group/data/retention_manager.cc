@@ -1,0 +1,262 @@
+#include "server/group/data/retention_manager.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <functional>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/routing/sections.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/group/stream_sizes.h"
+#include "server/replica/clocks.h"
+#include "server/replica/housekeeper.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/append_ages.h"
+#include "server/state/shard/retention.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::int64_t kUsPerMs = 1000;
+// Notes lie closer together than this part of the shortest time for which records are kept.
+constexpr std::int64_t kNotesPerAge = 64;
+
+}  // namespace
+
+AgeKeeper::AgeKeeper(Replica& replica, const ShardState& state,
+                     std::function<bool(Payload)> propose)
+    : replica_(replica), state_(state), propose_(std::move(propose)) {}
+
+void AgeKeeper::on_admitting(const Now& now) {
+  led_from_ = replica_.last_stamp();
+  note_gap(now);
+}
+
+void AgeKeeper::on_tick(const Now& now, std::int64_t shortest_ms) {
+  ConfirmedClock& clock = replica_.confirmed_clock();
+  if (const auto newest = state_.ages().newest()) clock.at_least(newest->confirmed_us, now);
+  clock.look_at_wall(now);
+  if (!replica_.admitting()) return;
+  note_gap(now);
+  if (!clock.unbroken()) return;
+  note_age(now, shortest_ms);
+  compare_with_wall(now);
+}
+
+void AgeKeeper::note_gap(const Now& now) {
+  ConfirmedClock& clock = replica_.confirmed_clock();
+  if (clock.unbroken()) return;
+  const auto newest = state_.ages().newest();
+  if (newest) clock.at_least(newest->confirmed_us, now);
+  if (!state_.newest_batch() || state_.ages().has_gap()) return clock.set_unbroken();
+  propose_(encode_note_gap({.stamp = led_from_, .confirmed_us = clock.at(now)}));
+}
+
+void AgeKeeper::note_age(const Now& now, std::int64_t shortest_ms) {
+  const auto stamp = state_.newest_batch();
+  if (!stamp) return;
+  const ConfirmedClock& clock = replica_.confirmed_clock();
+  const AppendAges& ages = state_.ages();
+  const std::int64_t confirmed = clock.at(now);
+  const std::int64_t ahead = now.wall_us - confirmed;
+  const std::int64_t every = std::clamp(shortest_ms / kNotesPerAge, kNoteEveryLeastUs / kUsPerMs,
+                                        kNoteEveryMostUs / kUsPerMs);
+  const auto newest = ages.newest();
+  const bool due =
+      !newest || (newest->stamp < *stamp && confirmed - newest->confirmed_us >= every * kUsPerMs);
+  // The clock was set forwards: after a restart that must not look like time that nobody counted.
+  const auto before = ages.wall_ahead();
+  const bool set = before && !ages.has_gap() && ahead > *before + clock.tolerance_us();
+  if (due || set) propose_(encode_note_age({.stamp = *stamp, .confirmed_us = confirmed}, ahead));
+}
+
+void AgeKeeper::compare_with_wall(const Now& now) {
+  if (!state_.newest_batch()) return;
+  const ConfirmedClock& clock = replica_.confirmed_clock();
+  const auto agreed = replica_.agreed_wall_ahead(now);
+  if (!agreed) return;
+  if (state_.ages().has_gap()) {
+    propose_(encode_close_gap(*agreed));
+    return;
+  }
+  // note_age() has noted a clock here that is further ahead.
+  const std::int64_t ahead = std::max(*agreed, now.wall_us - clock.at(now));
+  const auto before = state_.ages().wall_ahead();
+  if (!before || std::abs(ahead - *before) > clock.tolerance_us()) {
+    propose_(encode_close_gap(ahead));
+  }
+}
+
+std::optional<TimeUs> AgeKeeper::appended_before(std::int64_t age_ms, const Now& now) const {
+  if (age_ms > std::numeric_limits<std::int64_t>::max() / kUsPerMs / 2) return std::nullopt;
+  if (mutant(Mutant::kAgeByStamps)) return now.wall_us - age_ms * kUsPerMs;
+  return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kUsPerMs);
+}
+
+RetentionNews::RetentionNews(GroupId group, Ports& ports,
+                             std::function<std::string(StreamId)> name_of)
+    : group_(group), ports_(ports), name_of_(std::move(name_of)) {}
+
+void RetentionNews::on_cut(const RetentionCut& cut) {
+  const auto found = untold_.find(cut.shard);
+  if (found != untold_.end()) {
+    found->second.to = cut.to;
+    found->second.reason = cut.reason;
+  } else if (untold_.size() < kShardsMax) {
+    untold_.emplace(cut.shard, cut);
+  } else {
+    more_records_ += cut.to - cut.from;
+  }
+}
+
+void RetentionNews::on_tick(const Now& now) {
+  if (untold_.empty()) return;
+  if (now.monotonic_us < next_us_) {
+    waited_ = true;
+    return;
+  }
+  next_us_ = now.monotonic_us + kEveryUs;
+  tell();
+}
+
+void RetentionNews::tell() {
+  const bool waited = std::exchange(waited_, false);
+  const std::string_view since = waited ? "since the last report" : "so far";
+  const std::string_view next = waited ? "" : ". Further deletions are reported in an hour";
+  for (const auto& [shard, cut] : std::exchange(untold_, {})) {
+    ports_.report(
+        Severity::kInfo,
+        fmt::format("retention deleted offsets {} to {} of {}/{} {}: {}{}", cut.from.value(),
+                    cut.to.value() - 1, name_of_(shard.stream), shard.shard.value(), since,
+                    cut.reason == RetentionReason::kAge ? "they were kept for as long as asked for"
+                                                        : "the stream was larger than allowed",
+                    next));
+  }
+  if (const std::uint64_t more = std::exchange(more_records_, 0); more > 0) {
+    ports_.report(Severity::kInfo, fmt::format("retention deleted {} records of other shards of "
+                                               "group {} {}",
+                                               more, group_.value(), since));
+  }
+}
+
+Retainer::Retainer(Replica& replica, const ShardState& state, StreamSizes& sizes,
+                   const std::function<bool(Payload)>& propose,
+                   std::function<bool(ShardKey)> is_oldest, RetentionNews& news)
+    : replica_(replica),
+      state_(state),
+      sizes_(sizes),
+      propose_(propose),
+      is_oldest_(std::move(is_oldest)),
+      news_(news),
+      ages_(replica, state, propose) {}
+
+std::int64_t Retainer::on_timer(const Now& now) {
+  if (next_tick_ <= now.monotonic_us) {
+    next_tick_ = now.monotonic_us + kTickUs;
+    ages_.on_tick(now, shortest_ms_);
+    look_at_shards(now);
+    news_.on_tick(now);
+    give_back(now);
+  }
+  return next_tick_;
+}
+
+void Retainer::look_at_shards(const Now& now) {
+  const auto& shards = state_.shards();
+  auto next = behind_ ? shards.upper_bound(*behind_) : shards.begin();
+  const std::size_t count = std::min(shards.size(), kShardsPerTickMax);
+  for (std::size_t i = 0; i < count; ++i) {
+    if (next == shards.end()) next = shards.begin();
+    if (next == shards.begin()) shortest_ms_ = std::exchange(shortest_so_far_ms_, kForEver);
+    const auto& [key, shard] = *next;
+    ++next;
+    behind_ = key;
+    if (shard.retention_ms >= 0) {
+      shortest_so_far_ms_ = std::min(shortest_so_far_ms_, shard.retention_ms);
+    }
+    look_at(key, shard, now);
+  }
+}
+
+void Retainer::look_at(ShardKey key, const Shard& shard, const Now& now) {
+  if (shard.retention_ms < 0 && shard.retention_bytes < 0) return;
+  const Offset fitting = fitting_start(key, shard, now);
+  if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return;
+  const storage::Log& log = replica_.log();
+  const RetentionView view{
+      .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
+      .find_time = [&log, key](TimeUs time) { return log.find_time(key, time); },
+      .fitting = fitting};
+  const auto start = retention_start(shard, view);
+  // A trim that cannot be proposed now is found again by a later tick.
+  if (!start || !propose_(encode_trim_shard(key, *start))) return;
+  const bool for_age = young_start(shard, view) == *start;
+  news_.on_cut({.shard = net::shard_of(key),
+                .from = shard.start,
+                .to = *start,
+                .reason = for_age ? RetentionReason::kAge : RetentionReason::kSize});
+}
+
+Offset Retainer::fitting_start(ShardKey key, const Shard& shard, const Now& now) {
+  if (shard.retention_bytes < 0 || !replica_.admitting()) {
+    sizes_.forget(key);
+    return shard.start;
+  }
+  const auto limit = static_cast<std::uint64_t>(shard.retention_bytes);
+  const storage::Log& log = replica_.log();
+  const TimeUs cut = sizes_.cut(key, limit);
+  const Offset start = cut == 0 ? shard.start
+                                : std::clamp(log.find_time(key, cut + 1).value_or(shard.next),
+                                             shard.start, shard.next);
+  const auto gone = log.shard_bytes_below(key, start);
+  const SizeView view{.start = start,
+                      .next = shard.next,
+                      .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
+                        const auto bytes = log.shard_bytes_below(key, offset);
+                        if (!bytes || !gone) return std::nullopt;
+                        return *bytes - std::min(*bytes, *gone);
+                      },
+                      .time_at = [&](Offset offset) { return log.append_time_at(key, offset); }};
+  sizes_.report({.key = key, .cut = cut, .size = measure_shard(sizes_.kept(key, limit), view)},
+                limit, now.monotonic_us);
+  return start;
+}
+
+void Retainer::give_back(const Now& now) {
+  if (rounds_left_ == 0 || now.monotonic_us < next_clean_ || replica_.checkpoints().busy()) return;
+  const storage::Log::Usage usage = replica_.log().usage();
+  if (usage.segments < 2 || usage.live_bytes >= usage.bytes) {
+    rounds_left_ = 0;
+    return;
+  }
+  next_clean_ = now.monotonic_us + kCleanEveryUs;
+  if (!replica_.imaged()) {
+    // One that failed gave nothing back: the next is in its place.
+    if (!replica_.checkpoint_failed()) --rounds_left_;
+    replica_.checkpoint();
+    return;
+  }
+  // Nothing was applied since the last image: another one needs an index of its own.
+  if (!replica_.admitting()) return;
+  if (replica_.room(0, EntryUse::kGivesSpaceBack) != storage::Room::kReady) return;
+  Entry mark;
+  mark.header.kind = EntryKind::kNoOp;
+  if (replica_.propose(std::move(mark))) next_clean_ = now.monotonic_us;
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,329 @@
+#include "server/group/data/shard_mover.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/moves.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/base/waiters.h"
+#include "server/group/data/shard_reader.h"
+#include "server/group/requests.h"
+#include "server/replica/housekeeper.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/move_table.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+namespace {
+
+// How long the inner client looks for a leader, before the step begins again.
+constexpr std::int64_t kAskUs = 2'000'000;
+
+net::Section own_section(ShardKey stored, const Shard& section, GroupId group) {
+  return {.number = net::section_of(stored),
+          .group = group,
+          .first = section.first,
+          .after = section.after};
+}
+
+}  // namespace
+
+ShardMover::ShardMover(Parts parts) : parts_(std::move(parts)) { on_restored(); }
+
+void ShardMover::on_restored() {
+  for (const auto& [stored, section] : parts_.state.shards()) tell_router(stored, section);
+}
+
+void ShardMover::tell_router(ShardKey stored, const Shard& section) const {
+  const ShardKey shard = net::shard_of(stored);
+  if (stored != shard) {
+    parts_.router.learn_section(shard, own_section(stored, section, parts_.replica.group()));
+  }
+  if (section.successor) parts_.router.learn_section(shard, *section.successor);
+}
+
+void ShardMover::on_applied(ShardKey stored) {
+  const Shard* const section = parts_.state.find(stored);
+  if (section == nullptr || (!section->successor && net::section_of(stored) == 0)) return;
+  tell_router(stored, *section);
+  // Not from inside of the replica.
+  parts_.ports.post([this, stored, alive = lifetime_.flag()] {
+    if (*alive) look_at(stored);
+  });
+}
+
+void ShardMover::end() {
+  open_.clear();
+  answered_ticks_ = 0;
+  released_ = false;
+}
+
+bool ShardMover::look_at_all() {
+  const auto table = parts_.router.table();
+  bool sealed = true;
+  for (const auto& [stored, section] : parts_.state.shards()) {
+    const ShardKey shard = net::shard_of(stored);
+    const net::StreamRoute* const stream = table->find(shard);
+    const bool listed = stream != nullptr && stream->moved.contains(shard.shard);
+    if (!listed && stored == shard && !section.successor) continue;
+    look_at(stored);
+    const bool continues = listed && net::section_of(stored) < stream->newest(shard.shard).number;
+    if (continues && !section.successor && !parts_.admission.is_sealing(stored)) sealed = false;
+  }
+  return sealed;
+}
+
+void ShardMover::on_tick(const Now& now) {
+  if (now.monotonic_us < next_tick_ || !parts_.replica.admitting()) return;
+  // The group's timer may come a little early.
+  next_tick_ = now.monotonic_us + kTickUs * 9 / 10;
+  std::vector<ShardKey> due;
+  for (auto& [stored, wait] : open_) {
+    if (wait == Wait::kReply) continue;
+    wait = Wait::kNothing;
+    due.push_back(stored);
+  }
+  for (const ShardKey stored : due) look_at(stored);
+  if (parts_.replica.core().membership().recovery <= parts_.state.compared()) return;
+  parts_.when_current([this, alive = lifetime_.flag()] {
+    if (*alive && parts_.replica.admitting()) compare();
+  });
+}
+
+void ShardMover::compare() {
+  const auto table = parts_.router.table();
+  const auto understood = check_understood(table->nodes(), net::kMovesCommandVersion);
+  const bool too_old = !understood && understood.error().code() == Errc::kUnsupported;
+  // No shard can have moved.
+  if (too_old || table->groups().size() == 1) released_ = true;
+  if (!released_ && ++answered_ticks_ < kCompareTicks) return;
+  if (too_old || !look_at_all()) return;
+  // Behind the seals in the log. If it fails, the next tick tries again.
+  static_cast<void>(parts_.propose(encode_compared(parts_.replica.core().membership().recovery),
+                                   EntryUse::kGivesSpaceBack, 0));
+}
+
+bool ShardMover::is_oldest(ShardKey stored) const {
+  const ShardKey shard = net::shard_of(stored);
+  if (stored == shard || mutant(Mutant::kNewestTrimsFirst)) return true;
+  const auto table = parts_.router.table();
+  const net::StreamRoute* const stream = table ? table->find(shard) : nullptr;
+  return stream != nullptr && net::section_of(stored) <= stream->oldest(shard.shard).number;
+}
+
+void ShardMover::look_at(ShardKey stored) {
+  if (!parts_.replica.admitting()) return;
+  const Shard* const section = parts_.state.find(stored);
+  open_.try_emplace(stored, Wait::kNothing);
+  if (section == nullptr || !step(stored, *section)) open_.erase(stored);
+}
+
+const net::PlannedMove* ShardMover::plan_of(const net::RoutingTable& table, ShardKey stored) const {
+  const ShardKey shard = net::shard_of(stored);
+  const net::StreamRoute* const stream = table.find(shard);
+  const Shard* const section = parts_.state.find(stored);
+  const bool may_move = stream != nullptr && section != nullptr && !section->successor &&
+                        stream->newest(shard.shard).number == net::section_of(stored) &&
+                        !parts_.admission.is_sealing(stored);
+  return may_move ? stream->plan(shard.shard) : nullptr;
+}
+
+bool ShardMover::step(ShardKey stored, const Shard& section) {
+  const auto table = parts_.router.table();
+  // The catalogue is being repaired.
+  if (table == nullptr) return true;
+  const ShardKey shard = net::shard_of(stored);
+  const net::StreamRoute* const stream = table->find(shard);
+  if (stream == nullptr) {
+    // It may have been opened after its stream was deleted.
+    if (table->is_deleted(shard.stream)) parts_.reconcile();
+    return table->too_old_for(shard.stream);
+  }
+  const std::uint32_t number = net::section_of(stored);
+  const std::vector<net::Section> listed = stream->sections(shard.shard);
+  if (number > listed.back().number) {
+    send(stored, kMetaGroup,
+         encode_note_section(shard, own_section(stored, section, parts_.replica.group())));
+    return true;
+  }
+  if (section.successor) return step_sealed(stored, section, *section.successor, *stream);
+  if (number < listed.back().number) {
+    // Only a recovery from a lost quorum makes a group forget a seal.
+    const auto next = std::ranges::upper_bound(listed, number, {}, &net::Section::number);
+    seal(stored, encode_seal_shard(stored, *next));
+    return true;
+  }
+  const net::PlannedMove* const plan = plan_of(*table, stored);
+  if (plan != nullptr && !holds_appends()) make_offer(stored, plan->to);
+  return plan != nullptr;
+}
+
+bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::Section& successor,
+                             const net::StreamRoute& stream) {
+  const ShardKey shard = net::shard_of(stored);
+  const std::uint32_t number = net::section_of(stored);
+  if (number == stream.newest(shard.shard).number) {
+    hand_over(stored, section, successor);
+    return true;
+  }
+  const auto propose = [this](Payload command) {
+    static_cast<void>(parts_.propose(std::move(command), EntryUse::kGivesSpaceBack, 0));
+    return true;
+  };
+  if (!section.producers.sessions().empty()) return propose(encode_forget_producers(stored));
+  const std::uint32_t oldest = stream.oldest(shard.shard).number;
+  const bool empty = section.start == section.next;
+  // A recovery has brought deleted records back.
+  if (number < oldest && !empty) return propose(encode_trim_shard(stored, section.next));
+  if (number < oldest && mutant(Mutant::kEmptySectionDropped)) {
+    return propose(encode_drop_shard(stored));
+  }
+  if (number != oldest || !empty) return false;
+  send(stored, kMetaGroup, encode_forget_section(shard, number));
+  return true;
+}
+
+void ShardMover::make_offer(ShardKey stored, GroupId to) {
+  wire::SectionRequest request;
+  request.set_offer_us(parts_.replica.last_stamp());
+  const std::int64_t by = parts_.ports.now().monotonic_us + kOfferUs;
+  ask(stored, to, std::move(request), {}, [this, stored, to, by] {
+    if (parts_.ports.now().monotonic_us > by) return;
+    // The plan may have been withdrawn.
+    parts_.when_current([this, stored, to, alive = lifetime_.flag()] {
+      if (!*alive || !parts_.replica.admitting() || holds_appends()) return;
+      const auto table = parts_.router.table();
+      const net::PlannedMove* const plan = plan_of(*table, stored);
+      if (plan == nullptr || plan->to != to) return;
+      seal(stored, encode_seal_shard(stored, to));
+      open_.insert_or_assign(stored, Wait::kNothing);
+      if (!mutant(Mutant::kSentTooEarly)) return;
+      hand_over(stored, *parts_.state.find(stored),
+                {.number = net::section_of(stored) + 1,
+                 .group = to,
+                 .after = parts_.replica.last_stamp()});
+    });
+  });
+}
+
+void ShardMover::seal(ShardKey stored, Payload command) {
+  if (parts_.admission.is_sealing(stored)) return;
+  // A shard can leave a group whose disks are full.
+  const auto id = parts_.propose(std::move(command), EntryUse::kGivesSpaceBack, 0);
+  if (id) parts_.admission.sealing(stored, *id);
+}
+
+void ShardMover::hand_over(ShardKey stored, const Shard& section, const net::Section& successor) {
+  // It may be large, so it is encoded only if it is sent.
+  if (open_[stored] != Wait::kNothing) return;
+  send(stored, successor.group,
+       encode_take_shard(net::stored_key(net::shard_of(stored), successor.number), section,
+                         successor.after));
+}
+
+void ShardMover::send(ShardKey stored, GroupId group, Payload command) {
+  wire::SectionRequest request;
+  request.set_command(true);
+  ask(stored, group, std::move(request), std::move(command));
+}
+
+void ShardMover::ask(ShardKey stored, GroupId group, wire::SectionRequest request, Payload payload,
+                     std::function<void()> then) {
+  Wait& wait = open_[stored];
+  if (wait != Wait::kNothing) return;
+  wait = Wait::kReply;
+  net::Call call;
+  call.request.set_group(group.value());
+  *call.request.mutable_section() = std::move(request);
+  call.payload = std::move(payload);
+  call.done = [this, &ports = parts_.ports, alive = lifetime_.flag(), stored,
+               then = std::move(then)](const net::CallResult& result) {
+    ports.post([this, alive, stored, then, ok = !result.error] {
+      if (!*alive) return;
+      if (const auto found = open_.find(stored); found != open_.end()) found->second = Wait::kTick;
+      if (ok && then) then();
+    });
+  };
+  parts_.router.ask(std::move(call), kAskUs);
+}
+
+void ShardMover::offer(TimeUs stamp, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  Replica& replica = parts_.replica;
+  const auto refuse_for = [&](Errc code, const char* why) {
+    reply(refuse(code, fmt::format("group {} takes no shard: {}", replica.group().value(), why)));
+  };
+  if (!replica.admitting())
+    return reply_when_applied(fail(Errc::kNotLeader, ""), 0, std::move(reply));
+  if (holds_appends()) return refuse_for(Errc::kUnavailable, "it was just recovered");
+  if (parts_.state.shards().size() >= ShardState::kShardsMax) {
+    return refuse_for(Errc::kInvalidArgument, "it holds as many as it may");
+  }
+  // Its own append times would have to follow.
+  if (stamp >
+      std::max(parts_.ports.now().wall_us, replica.last_stamp()) + ShardReader::kSkewMaxUs) {
+    return refuse_for(Errc::kSkew, "the append times of this one are ahead of its clock");
+  }
+  switch (replica.room(0)) {
+    case storage::Room::kReady:
+      break;
+    case storage::Room::kPreparing:
+      return refuse_for(Errc::kOverloaded, "a segment is being prepared");
+    case storage::Room::kNoSpace:
+    case storage::Room::kFailed:
+      return reply(refuse(replica.room_error()));
+  }
+  if (!replica.can_wait()) return refuse_for(Errc::kOverloaded, "too many requests wait");
+  Entry mark;
+  mark.header.kind = EntryKind::kNoOp;
+  reply_when_applied(replica.propose(std::move(mark)), deadline_monotonic_us, std::move(reply));
+}
+
+void ShardMover::take(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  const auto checked = parts_.state.check_take(command.bytes());
+  if (!checked) return reply(refuse(checked.error()));
+  const auto [stored, after] = *checked;
+  if (parts_.state.find(stored) != nullptr && !mutant(Mutant::kSectionTakenTwice)) {
+    return reply(Done{});
+  }
+  // The shard waits for this entry, so it may use the reserve.
+  reply_when_applied(parts_.propose(std::move(command), EntryUse::kGivesSpaceBack,
+                                    mutant(Mutant::kTakenAtOwnTime) ? 0 : after + 1),
+                     deadline_monotonic_us, std::move(reply));
+}
+
+void ShardMover::reply_when_applied(const Result<LogId>& id, std::int64_t deadline_monotonic_us,
+                                    Reply<Done> reply) {
+  Replica& replica = parts_.replica;
+  if (!id) {
+    return reply(
+        std::unexpected(Refusal{.error = replica.admitting() ? id.error() : replica.refusal(),
+                                .leader = replica.other_leader()}));
+  }
+  const auto waits =
+      replica.wait_for(*id, deadline_monotonic_us, [reply = std::move(reply)](Fate fate) mutable {
+        if (fate == Fate::kApplied) return reply(Done{});
+        reply(refuse(Errc::kUnavailable, "the group has not committed the entry in time; retry"));
+      });
+  CHECK(waits.has_value());
+}
+
+}  // namespace lignum::server

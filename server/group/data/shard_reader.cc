@@ -1,0 +1,529 @@
+#include "server/group/data/shard_reader.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "net/routing/sections.h"
+#include "net/wire/budget.h"
+#include "raft/base/buggify.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/group/data/search_step.h"
+#include "server/group/requests.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/log/log.h"
+#include "storage/log/log_search.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::int64_t kMarkSpacingUs = 1'000'000 / ShardReader::kMarksPerSecond;
+constexpr std::size_t kMarkBytes = 0;
+// What a search returns is never cut: its judge may have counted the batches between.
+static_assert(storage::kSearchBatchesMax <= ShardReader::kReadBatchesMax);
+
+// Where all levels were asked for, nothing may be left out: an index that lost a batch would be
+// passed over in silence otherwise. The first offsets from `from` on that the answer jumps over.
+std::optional<storage::ReadTrouble::Offsets> first_missing(const std::vector<Entry>& entries,
+                                                           Offset from, Offset below) {
+  if (entries.empty()) return storage::ReadTrouble::Offsets{.from = from, .to = below};
+  for (const Entry& entry : entries) {
+    const Offset base = entry.header.base_offset;
+    if (base > from) return storage::ReadTrouble::Offsets{.from = from, .to = base};
+    from = base + entry.header.record_count;
+  }
+  return std::nullopt;
+}
+
+// What of a shard cannot be read, and why.
+Error describe(const storage::ReadTrouble& trouble, ShardKey shard) {
+  if (!trouble.offsets) return trouble.error;
+  return {trouble.error.code(),
+          fmt::format("offsets {} to {} of shard {}/{} cannot be read: {}",
+                      trouble.offsets->from.value(), trouble.offsets->to.value() - 1,
+                      shard.stream.value(), shard.shard.value(), trouble.error.message())};
+}
+
+std::unexpected<Refusal> other_history(const ShardBounds& bounds) {
+  return std::unexpected(
+      Refusal{.error = Error(Errc::kOtherHistory,
+                             "the log is another one than the reader's, it was put back to an "
+                             "earlier state since"),
+              .bounds = bounds});
+}
+
+std::unexpected<Refusal> shutting_down() {
+  return refuse(Errc::kShuttingDown, "the node is shutting down");
+}
+
+storage::ShardReadOptions read_options(const ReadRequest& request, const ShardBounds& bounds) {
+  return {
+      .from = request.from,
+      .below = bounds.next,
+      .bytes_max = buggify(Buggify::kServerShortRead)
+                       ? 1
+                       : std::clamp<std::size_t>(request.bytes_max, 1, ShardReader::kReadBytesMax),
+      .level_mask = request.level_mask};
+}
+
+// For a read at or beyond the end of a sealed section.
+std::unexpected<Refusal> beyond_seal(Offset from, const net::Section& successor) {
+  if (from >= successor.first) return refuse(Errc::kNotLeader, "the shard has moved");
+  return std::unexpected(Refusal{
+      .error = Error(Errc::kCorrupt, fmt::format("offsets {} to {} were lost with the quorum of "
+                                                 "their group",
+                                                 from.value(), successor.first.value() - 1)),
+      .readable_from = successor.first});
+}
+
+// The memory to reserve for a read from disk. The sizes of the batches are not known before.
+std::size_t expected_read_bytes(const storage::ShardReadOptions& options) {
+  constexpr std::size_t kRecordBytes = std::size_t{4} << 10;
+  const std::uint64_t records = options.below.value() - options.from.value();
+  return std::min(std::min(records, options.bytes_max) * kRecordBytes, options.bytes_max);
+}
+
+Error no_memory_for_read() {
+  return {Errc::kOverloaded,
+          "your share of this node's memory pool has no room for the reply; retry later, or raise "
+          "limits.memory"};
+}
+
+}  // namespace
+
+ShardBounds bounds_of(const Shard& shard) {
+  ShardBounds bounds{.start = shard.start,
+                     .next = shard.next,
+                     .successor = shard.successor,
+                     .event_lead = shard.event_lead};
+  if (shard.last_append != 0) bounds.last_append = shard.last_append;
+  if (shard.before_first != 0 && shard.start == shard.first) {
+    bounds.before_start = shard.before_first;
+  }
+  return bounds;
+}
+
+TimeUs latest_close(const Replica& replica, const Now& now) {
+  if (mutant(Mutant::kReaderMovesTime)) return std::numeric_limits<TimeUs>::max();
+  const TimeUs own = now.wall_us + ShardReader::kSkewMaxUs;
+  return mutant(Mutant::kClosesByOwnClock) ? own : std::max(own, replica.highest_stamp());
+}
+
+ShardReader::ShardReader(Replica& replica, Ports& ports, BoundsOf bounds_of)
+    : replica_(replica), ports_(ports), bounds_of_(std::move(bounds_of)) {}
+
+void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
+  const auto bounds = bounds_of_(request.shard);
+  if (!bounds) {
+    return reply(
+        refuse(Errc::kUnavailable,
+               fmt::format("shard {}/{} is not open in group {}", request.shard.stream.value(),
+                           request.shard.shard.value(), replica_.group().value())));
+  }
+  if (request.from < bounds->start) {
+    reply(std::unexpected(Refusal{
+        .error =
+            Error(Errc::kTrimmed, fmt::format("offset {} was trimmed; the first one kept is {}",
+                                              request.from.value(), bounds->start.value())),
+        .bounds = bounds}));
+    return;
+  }
+  if (bounds->successor && request.from >= bounds->next) {
+    return reply(beyond_seal(request.from, *bounds->successor));
+  }
+  if (request.from > bounds->next && !replica_.admitting()) {
+    // It may well exist already, where the leader is.
+    reply(std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
+    return;
+  }
+  if (request.from > bounds->next && !request.linearizable && !replica_.leads_alone()) {
+    // The offset may exist: followers can apply an entry before the leader's own disk has it.
+    return read_when_confirmed(request, std::move(reply));
+  }
+  if (!continues(request, *bounds)) return reply(other_history(*bounds));
+  if (request.from > bounds->next) {
+    return reply(std::unexpected(Refusal{
+        .error =
+            Error(Errc::kOffsetOutOfRange, fmt::format("offset {} is above the watermark {}",
+                                                       request.from.value(), bounds->next.value())),
+        .bounds = bounds}));
+  }
+  if (request.from < bounds->next && !request.bounds_only) {
+    fetch(request, *bounds, std::move(reply));
+    return;
+  }
+  read_at_watermark(request, *bounds, std::move(reply));
+}
+
+void ShardReader::read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
+                                    Reply<ReadOutcome> reply) {
+  const Now now = ports_.now();
+  const bool closed = request.close && replica_.closed_time() >= *request.close;
+  const bool over = request.from < bounds.next || (request.called_off && *request.called_off);
+  const bool waits = !closed && !over && request.deadline_monotonic_us > now.monotonic_us;
+  if (auto refusal = waits ? refuse_wait(request.close, now) : std::nullopt) {
+    if (refusal->error.code() == Errc::kSkew) refusal->bounds = bounds;
+    return reply(std::unexpected(*std::move(refusal)));
+  }
+  if (!waits || stopping_ || parked_count_ >= kParkedMax || buggify(Buggify::kServerParkFull)) {
+    reply(ReadOutcome{.batches = {},
+                      .next = request.from,
+                      .next_after = bounds.last_append,
+                      .bounds = bounds,
+                      .closed_time = bounds.closed_time(replica_.closed_time())});
+    return;
+  }
+  park(request, std::move(reply));
+  if (request.close) want_mark(*request.close);
+}
+
+std::optional<Refusal> ShardReader::refuse_wait(std::optional<TimeUs> close, const Now& now) const {
+  // Only a leader closes its time, and a replica without a leader receives no records.
+  const bool needs_leader =
+      !replica_.alone() && !replica_.admitting() && (close || !replica_.other_leader());
+  // The time of a halted replica stands still.
+  if (needs_leader || (close && replica_.halted())) {
+    return Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()};
+  }
+  if (!close || *close <= latest_close(replica_, now)) return std::nullopt;
+  return Refusal{
+      .error = Error(Errc::kSkew,
+                     fmt::format("a closed time {} ms ahead of this node's clock was asked for, "
+                                 "later than every record that it knows of",
+                                 (*close - now.wall_us) / 1000))};
+}
+
+bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bounds) const {
+  if (!request.after) return true;
+  if (request.from > bounds.next) return false;
+  if (request.from == bounds.next) {
+    return !bounds.last_append || bounds.last_append == request.after;
+  }
+  // What was trimmed cannot be compared.
+  if (request.from == bounds.start) {
+    return !bounds.before_start || bounds.before_start == request.after;
+  }
+  const auto time = replica_.log().append_time_at(request.shard, Offset(request.from.value() - 1));
+  return !time || time == request.after;
+}
+
+void ShardReader::read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply) {
+  request.linearizable = true;
+  replica_.confirm_read(
+      request.confirm_by_monotonic_us,
+      [this, request, reply = std::move(reply)](const Result<void>& confirmed) mutable {
+        if (confirmed) return read(request, std::move(reply));
+        reply(std::unexpected(
+            Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+      });
+}
+
+void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply) {
+  earliest_deadline_ = parked_count_ == 0
+                           ? request.deadline_monotonic_us
+                           : std::min(earliest_deadline_, request.deadline_monotonic_us);
+  if (request.close) {
+    lowest_close_ = lowest_close_ ? std::min(*lowest_close_, *request.close) : *request.close;
+  }
+  parked_[request.shard].push_back({.request = request, .reply = std::move(reply)});
+  ++parked_count_;
+  replica_.wake_by(earliest_deadline_);
+}
+
+void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
+                        Reply<ReadOutcome> reply) {
+  if (request.search) return search(request, bounds, std::move(reply));
+  storage::ShardReadOptions options = read_options(request, bounds);
+  std::size_t reserved = 0;
+  std::unique_ptr<storage::ReadPlan> plan = replica_.log().read_shard(request.shard, options);
+  if (plan->in_memory()) {
+    return finish(request, bounds, run(*plan, request, bounds.next), std::move(reply));
+  }
+  if (request.memory) {
+    const std::size_t expected = expected_read_bytes(options);
+    reserved = request.memory->grow_up_to(expected);
+    if (reserved == 0) return reply(refuse(no_memory_for_read()));
+    if (reserved < expected) {
+      options.bytes_max = reserved;
+      plan = replica_.log().read_shard(request.shard, options);
+    }
+  }
+  auto fetched = std::make_shared<Fetched>();
+  ports_.run(
+      Pool::kRead,
+      [plan = std::move(plan), request, below = bounds.next, fetched]() -> Result<void> {
+        *fetched = run(*plan, request, below);
+        return {};
+      },
+      [this, alive = lifetime_.flag(), request, bounds, fetched, reserved,
+       reply = std::move(reply)](const Result<void>& outcome) mutable {
+        fetched->reserved = reserved;
+        if (!outcome) return reply(refuse(outcome.error()));
+        if (!*alive) return reply(shutting_down());
+        finish(request, bounds, std::move(*fetched), std::move(reply));
+      });
+}
+
+void ShardReader::search(const ReadRequest& request, const ShardBounds& bounds,
+                         Reply<ReadOutcome> reply) {
+  if (stopping_) return reply(shutting_down());
+  const std::uint64_t ticket = next_search_ticket_++;
+  const bool admitted =
+      request.search->admit([this, &ports = ports_, alive = lifetime_.flag(), ticket] {
+        ports.post([this, alive, ticket] {
+          if (*alive) resume_search(ticket);
+        });
+      });
+  if (!admitted) {
+    queued_searches_.emplace(ticket, Parked{.request = request, .reply = std::move(reply)});
+    return;
+  }
+  auto found = std::make_shared<storage::SearchResult>();
+  ports_.run(
+      Pool::kSearch,
+      [plan = replica_.log().search_shard(request.shard, read_options(request, bounds),
+                                          request.search),
+       step = request.search, found]() mutable -> Result<void> {
+        TRY_ASSIGN(result, step->run(plan));
+        *found = std::move(result);
+        return {};
+      },
+      [this, alive = lifetime_.flag(), request, bounds, found,
+       reply = std::move(reply)](const Result<void>& outcome) mutable {
+        if (!outcome) return reply(refuse(outcome.error()));
+        if (!*alive || (stopping_ && !found->last)) return reply(shutting_down());
+        if (found->last) {
+          return finish(request, bounds, {.entries = std::move(found->wanted), .last = found->last},
+                        std::move(reply));
+        }
+        // Something is missing or cannot be read. A plain read finds out what.
+        ReadRequest plain = request;
+        plain.search = nullptr;
+        read(plain, std::move(reply));
+      });
+}
+
+void ShardReader::resume_search(std::uint64_t ticket) {
+  auto queued = queued_searches_.extract(ticket);
+  // The shard may have changed meanwhile.
+  if (queued) read(queued.mapped().request, std::move(queued.mapped().reply));
+}
+
+ShardReader::Fetched ShardReader::run(storage::ReadPlan& plan, const ReadRequest& request,
+                                      Offset below) {
+  Fetched fetched{.entries = plan.run()};
+  fetched.trouble = plan.trouble();
+  const bool read_all = !fetched.trouble;
+  check_for_holes(request, below, fetched);
+  fetched.has_hole = read_all && fetched.trouble;
+  return fetched;
+}
+
+void ShardReader::check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched) {
+  if (!fetched.entries || request.level_mask != kLevelMaskAll) return;
+  std::vector<Entry>& entries = *fetched.entries;
+  const auto missing = first_missing(entries, request.from, below);
+  if (!missing) return;
+  fetched.trouble = storage::ReadTrouble{
+      .error = Error(Errc::kCorrupt, fmt::format("the batch at offset {} is below the watermark {} "
+                                                 "and not in the log",
+                                                 missing->from.value(), below.value())),
+      .offsets = missing};
+  std::erase_if(entries,
+                [&](const Entry& entry) { return entry.header.base_offset >= missing->to; });
+  if (entries.empty()) fetched.entries = std::unexpected(fetched.trouble->error);
+}
+
+Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
+  std::vector<Entry>& entries = *fetched.entries;
+  if (!request.memory) return {};
+  std::size_t needed = 0;
+  for (const Entry& entry : entries) needed += entry.payload.size();
+  std::size_t paid = fetched.reserved;
+  if (needed > paid) paid += request.memory->grow_up_to(needed - paid);
+  const bool fits = needed <= paid;
+  // A search is never cut, because its judge may have counted all batches.
+  while (needed > paid || (!fits && request.search && !entries.empty())) {
+    needed -= entries.back().payload.size();
+    entries.pop_back();
+  }
+  request.memory->shrink(paid - needed);
+  if (!fits && entries.empty()) return std::unexpected(no_memory_for_read());
+  return {};
+}
+
+void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
+                         Reply<ReadOutcome> reply) {
+  if (fetched.has_hole && replica_.mended()) {
+    // Trimmed elsewhere, as this replica will learn when it has applied as much.
+    return reply(refuse(Errc::kUnavailable, "these records are not here at present; retry"));
+  }
+  if (fetched.trouble) {
+    Error error = describe(*fetched.trouble, request.shard);
+    // The group goes on serving what is sound, but takes no more appends: the operator decides.
+    if (error.code() == Errc::kCorrupt) replica_.halt_unreadable(error);
+    if (!fetched.entries) {
+      Refusal refusal{.error = std::move(error)};
+      if (fetched.trouble->offsets) refusal.readable_from = fetched.trouble->offsets->to;
+      reply(std::unexpected(std::move(refusal)));
+      return;
+    }
+  }
+  const auto bounds = bounds_of_(request.shard);
+  if (!bounds) {
+    reply(refuse(Errc::kUnavailable, "the shard was dropped"));
+    return;
+  }
+  if (auto charged = charge(request, fetched); !charged) return reply(refuse(charged.error()));
+  // A plan returns at least one entry where one matches: none means that the mask left out all, as
+  // far as the watermark was when it was made.
+  ReadOutcome outcome{.batches = std::move(*fetched.entries),
+                      .next = planned.next,
+                      .next_after = planned.last_append,
+                      .bounds = *bounds,
+                      .closed_time = mutant(Mutant::kClosedByWhatIsProposed)
+                                         ? replica_.last_stamp()
+                                         : bounds->closed_time(replica_.closed_time())};
+  if (outcome.batches.size() > kReadBatchesMax) {
+    outcome.batches.erase(outcome.batches.begin() + kReadBatchesMax, outcome.batches.end());
+  }
+  const bool jumps = mutant(Mutant::kFilteredReadEndsTooFar) &&
+                     (request.level_mask != kLevelMaskAll || request.search);
+  // A plain read has dealt with everything up to its last batch.
+  if (!fetched.last && !outcome.batches.empty()) {
+    const EntryHeader& last = outcome.batches.back().header;
+    fetched.last = {.end = last.base_offset + last.record_count, .append_time = last.append_time};
+  }
+  if (fetched.last && !jumps) {
+    outcome.next = fetched.last->end;
+    outcome.next_after = fetched.last->append_time;
+  }
+  reply(std::move(outcome));
+}
+
+void ShardReader::on_applied(const Entry& entry) {
+  if (parked_count_ == 0) return;
+  if (entry.header.kind == EntryKind::kBatch && parked_.contains(entry.header.shard)) {
+    if (std::ranges::find(ready_, entry.header.shard) == ready_.end()) {
+      ready_.push_back(entry.header.shard);
+    }
+    schedule_wake();
+  }
+  if (lowest_close_ && entry.header.append_time >= *lowest_close_) {
+    closed_moved_ = true;
+    schedule_wake();
+  }
+}
+
+void ShardReader::on_bounds_changed(ShardKey shard) {
+  if (!parked_.contains(shard)) return;
+  ready_.push_back(shard);
+  schedule_wake();
+}
+
+void ShardReader::on_restored() {
+  closed_moved_ = true;
+  schedule_wake();
+}
+
+void ShardReader::schedule_wake() {
+  if (wake_posted_) return;
+  wake_posted_ = true;
+  ports_.post([this, alive = lifetime_.flag()] {
+    if (*alive) wake_ready();
+  });
+}
+
+std::vector<ShardKey> ShardReader::parked_shards() const {
+  std::vector<ShardKey> shards;
+  shards.reserve(parked_.size());
+  for (const auto& [shard, parked] : parked_) shards.push_back(shard);
+  std::ranges::sort(shards);
+  return shards;
+}
+
+void ShardReader::wake_ready() {
+  wake_posted_ = false;
+  std::vector<ShardKey> shards = std::exchange(ready_, {});
+  if (std::exchange(closed_moved_, false)) {
+    lowest_close_.reset();
+    shards = parked_shards();
+  }
+  for (const ShardKey shard : shards) wake(shard);
+}
+
+void ShardReader::wake(ShardKey shard) {
+  const auto found = parked_.find(shard);
+  if (found == parked_.end()) return;
+  std::vector<Parked> all = std::move(found->second);
+  parked_.erase(found);
+  if (!mutant(Mutant::kParkedReadsLeak) || bounds_of_(shard)) parked_count_ -= all.size();
+  for (Parked& parked : all) read(parked.request, std::move(parked.reply));
+}
+
+std::optional<std::int64_t> ShardReader::on_timer(const Now& now) {
+  if (parked_count_ > 0 && earliest_deadline_ <= now.monotonic_us) {
+    // Reading again answers what is late and parks the rest, which finds the next deadline.
+    earliest_deadline_ = std::numeric_limits<std::int64_t>::max();
+    for (const ShardKey shard : parked_shards()) wake(shard);
+  }
+  if (mark_wanted_ && next_mark_at_ <= now.monotonic_us) try_mark(now);
+  std::optional<std::int64_t> next;
+  if (parked_count_ > 0) next = earliest_deadline_;
+  if (mark_wanted_) next = next ? std::min(*next, next_mark_at_) : next_mark_at_;
+  return next;
+}
+
+void ShardReader::want_mark(TimeUs time) {
+  mark_wanted_ = mark_wanted_ ? std::max(*mark_wanted_, time) : time;
+  const Now now = ports_.now();
+  if (next_mark_at_ <= now.monotonic_us) {
+    try_mark(now);
+  } else {
+    replica_.wake_by(next_mark_at_);
+  }
+}
+
+void ShardReader::try_mark(const Now& now) {
+  if (!mark_wanted_) return;
+  const TimeUs wanted = *mark_wanted_;
+  mark_wanted_.reset();
+  // An entry in flight is stamped at or above it already, and will close it.
+  if (replica_.closed_time() >= wanted || replica_.last_stamp() >= wanted) return;
+  // A few marks may follow one another closely, so that single records reach a live tail at once.
+  marks_until_ = std::max(marks_until_, now.monotonic_us) + kMarkSpacingUs;
+  next_mark_at_ = marks_until_ - kMarksAtOnce * kMarkSpacingUs;
+  if (!replica_.admitting()) return;
+  Entry mark;
+  mark.header.kind = EntryKind::kNoOp;
+  const bool proposed = replica_.room(kMarkBytes) == storage::Room::kReady &&
+                        replica_.propose_at_least(wanted, std::move(mark)).has_value();
+  if (!proposed) {
+    mark_wanted_ = wanted;
+    next_mark_at_ = now.monotonic_us + kMarkSpacingUs;
+    replica_.wake_by(next_mark_at_);
+  }
+}
+
+void ShardReader::stop() {
+  stopping_ = true;
+  for (auto& [ticket, queued] : std::exchange(queued_searches_, {})) queued.reply(shutting_down());
+  for (const ShardKey shard : parked_shards()) wake(shard);
+}
+
+}  // namespace lignum::server

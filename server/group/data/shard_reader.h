@@ -1,0 +1,159 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/group/requests.h"
+#include "server/replica/replica.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+[[nodiscard]] ShardBounds bounds_of(const Shard& shard);
+
+// The latest closed time that readers may ask for: a little ahead of the clock, or the highest
+// stamp that this node has seen anywhere, whichever is later.
+[[nodiscard]] TimeUs latest_close(const Replica& replica, const Now& now);
+
+// Serves reads of a group's shards.
+//
+// Owned by a data group, called on its lane. Serves only applied entries (rule C3), from memory or
+// through the pool for cold reads. A read at the watermark is parked until its shard has new
+// records, the closed time that it asked for is reached, or its deadline passes. Closed time is the
+// append time of the group's last applied entry. If a reader needs a later one, it asks for a mark.
+// Marks are committed only while readers ask for them, at most kMarksPerSecond a second (rule
+// F2).
+class ShardReader {
+ public:
+  static constexpr std::size_t kParkedMax = 16384;
+  static constexpr std::size_t kReadBytesMax = std::size_t{4} << 20;
+  // Limit for the batches in one reply. Each takes 30 to 50 bytes of the message's header, which is
+  // limited (net::MessageLimits::header_bytes_max).
+  static constexpr std::size_t kReadBatchesMax = 4096;
+  static constexpr std::int64_t kMarksPerSecond = 20;
+  // So many marks may follow one another without a pause.
+  static constexpr std::int64_t kMarksAtOnce = 10;
+  static constexpr std::int64_t kSkewMaxUs = 500'000;
+
+  // Returns the bounds of a shard as applied, or nothing if it is not open here.
+  using BoundsOf = std::function<std::optional<ShardBounds>(ShardKey)>;
+
+  ShardReader(Replica& replica, Ports& ports, BoundsOf bounds_of);
+
+  // The caller has confirmed a linearizable request. Errors:
+  //   kOtherHistory      the record before `from` was not appended at `after`: the log was put back
+  //                      to an earlier state since the reader's last read
+  //   kTrimmed           `from` is below the shard's bounds, which are returned
+  //   kOffsetOutOfRange  `from` is above them; they are returned, too
+  //   kSkew              a closed time later than latest_close() was asked for
+  //   kNotLeader         the section is sealed, and `from` belongs to the next one
+  //   kUnavailable       the shard is not open here
+  //   kHalted            a closed time was asked for, but the group accepts no more entries
+  //   kCorrupt, kIo      the first record cannot be read; with Refusal's readable_from
+  // If a later record fails its checksum, the reply ends before it. Damage halts the group, but its
+  // other records are served.
+  void read(const ReadRequest& request, Reply<ReadOutcome> reply);
+  // Waits until this replica has applied everything committed before the call, then reads.
+  void read_when_confirmed(ReadRequest request, Reply<ReadOutcome> reply);
+
+  // Returns why a reader cannot wait here for records, or for the closed time `close`: kNotLeader,
+  // kHalted or kSkew. Empty if it can.
+  [[nodiscard]] std::optional<Refusal> refuse_wait(std::optional<TimeUs> close,
+                                                   const Now& now) const;
+  // Commits a mark that closes `time`, as soon as the rate of marks allows it.
+  void want_mark(TimeUs time);
+
+  // Repeats all reads parked on `shard`. Those that must still wait are parked again.
+  void wake(ShardKey shard);
+  // An entry was applied.
+  void on_applied(const Entry& entry);
+  // A shard was dropped, trimmed or sealed. Checks its parked reads again.
+  void on_bounds_changed(ShardKey shard);
+  // A snapshot has replaced the state. Checks all parked reads again.
+  void on_restored();
+  // Replies to parked reads whose deadline has passed. Returns when to call it next.
+  std::optional<std::int64_t> on_timer(const Now& now);
+  // Replies to all parked reads and waiting searches.
+  void stop();
+  [[nodiscard]] std::size_t parked() const { return parked_count_; }
+
+ private:
+  // Replies to a read that has caught up with its shard, or parks it until there is news.
+  void read_at_watermark(const ReadRequest& request, const ShardBounds& bounds,
+                         Reply<ReadOutcome> reply);
+  struct Parked {
+    ReadRequest request;
+    Reply<ReadOutcome> reply;
+  };
+  // Returns false if the record before `from` is not the one that the reader knows.
+  [[nodiscard]] bool continues(const ReadRequest& request, const ShardBounds& bounds) const;
+  void park(const ReadRequest& request, Reply<ReadOutcome> reply);
+  void fetch(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  // Like fetch(), for a request with a search. It first waits for a slot in the search pool.
+  void search(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
+  // The search with this key in queued_searches_ has got its slot.
+  void resume_search(std::uint64_t ticket);
+  // The result of a read or a search.
+  struct Fetched {
+    Result<std::vector<Entry>> entries;
+    std::optional<storage::ReadTrouble> trouble;
+    // `trouble` is an entry that is missing in the log.
+    bool has_hole = false;
+    // Only of a search: the last batch that it has dealt with.
+    std::optional<storage::SearchResult::Last> last;
+    // What the request's grant was grown by before the read.
+    std::size_t reserved = 0;
+  };
+  // Runs the plan, and looks for missing entries. May be called on any thread.
+  [[nodiscard]] static Fetched run(storage::ReadPlan& plan, const ReadRequest& request,
+                                   Offset below);
+  // `planned` are the bounds with which the read was planned.
+  void finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
+              Reply<ReadOutcome> reply);
+  // Makes the request's grant cover the fetched batches, of which `fetched.reserved` bytes are
+  // paid. Drops the last batches of a plain read if necessary. kOverloaded if none is left.
+  [[nodiscard]] static Result<void> charge(const ReadRequest& request, Fetched& fetched);
+  // If an entry is missing in the result, removes the entries after the gap.
+  static void check_for_holes(const ReadRequest& request, Offset below, Fetched& fetched);
+  // In ascending order, so that the order of replies does not depend on hashing.
+  [[nodiscard]] std::vector<ShardKey> parked_shards() const;
+  // Posts wake_ready(), unless it is posted already.
+  void schedule_wake();
+  void wake_ready();
+  void try_mark(const Now& now);
+
+  Replica& replica_;
+  Ports& ports_;
+  BoundsOf bounds_of_;
+  std::unordered_map<ShardKey, std::vector<Parked>> parked_;
+  std::size_t parked_count_ = 0;
+  // Searches that wait for the search pool. The limits of the connections bound their number.
+  std::map<std::uint64_t, Parked> queued_searches_;
+  std::uint64_t next_search_ticket_ = 0;
+  // Lower bounds for all parked reads. Recomputed when reached.
+  std::int64_t earliest_deadline_ = 0;
+  std::optional<TimeUs> lowest_close_;
+  // Shards that have changed since the last wake_ready().
+  std::vector<ShardKey> ready_;
+  bool closed_moved_ = false;
+  bool wake_posted_ = false;
+  bool stopping_ = false;
+  std::optional<TimeUs> mark_wanted_;
+  std::int64_t next_mark_at_ = 0;
+  // The marks so far would last until this time at kMarksPerSecond.
+  std::int64_t marks_until_ = 0;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

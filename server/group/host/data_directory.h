@@ -1,0 +1,98 @@
+#pragma once
+
+// The data directory of a node: how it is created, and what must exist when it is opened again.
+//
+//   LOCK         flock of the serving process
+//   identity     cluster, node and incarnation; exists once the directory is complete
+//   reserve      room for when the disk is full (storage/io/disk_reserve.h)
+//   hard-state   term and vote of every group
+//   state/       LevelDB with the checkpoints of all groups; may be dropped at any time
+//   groups/<n>/  the log of group n: segments and manifest; group 0 is the meta group
+//   images/<n>/  images of its state; created when first needed
+//   bootstrap    exists only while the directory is being created
+//   starts       the number of starts, with a copy in starts.copy
+//   token        the secret by which the nodes of the cluster recognize each other
+//   replicas     the groups on this node, once they have changed, with a copy in replicas.copy
+//                (storage/node/replica_list.h)
+//   addresses    where the other nodes are reached (server/peer/address_book.h)
+//   joining      exists only until the directory of a joining node is complete
+//   restoring    exists only until a backup is restored (server/backup/restore.h)
+//
+// To create the directory, `bootstrap` is made durable, then everything else, then `identity`. Then
+// `bootstrap` is deleted. A crash in between leaves `bootstrap` without `identity`. The next start
+// then creates everything again, because there are no records yet. If both files are missing, a
+// directory that is not empty has lost its identity. It is refused, because it may contain records.
+//
+// Called at boot from one thread.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/node/hard_state_file.h"
+#include "storage/node/identity_file.h"
+#include "storage/node/replica_list.h"
+
+namespace lignum::server {
+
+using storage::group_incarnation;
+using storage::kBootstrapFileName;
+using storage::kGroupsDirectoryName;
+using storage::kImagesDirectoryName;
+
+struct BootstrapOptions {
+  // Number of data groups, without the meta group.
+  std::uint32_t groups = 8;
+  // Random ids from the caller. Used only if the directory is new.
+  storage::ClusterId cluster;
+  NodeIncarnation incarnation;
+  NodeId node{1};
+  // The voters of every group in a cluster of several nodes, including this node. All nodes get the
+  // same list and cluster id. Empty if this node is alone. Kept in the identity.
+  std::vector<ReplicaId> members;
+};
+
+struct OpenDirectory {
+  storage::NodeIdentity identity;
+  std::unique_ptr<storage::HardStateFile> hard_state;
+  // Ascending by group, so the meta group comes first.
+  std::vector<storage::LocalReplica> replicas;
+  bool made = false;
+};
+
+struct MakeLogRequest {
+  GroupId group;
+  GroupIncarnation incarnation;
+  NodeIncarnation node;
+};
+// Creates the empty log of a group in its directory, durably. The files of an interrupted attempt
+// have already been deleted.
+using MakeLog =
+    std::function<Result<void>(storage::Directory& directory, const MakeLogRequest& request)>;
+
+// kCorrupt if a restore was interrupted in this directory. The message says what to do.
+[[nodiscard]] Result<void> check_not_restoring(const storage::Directory& root);
+
+// Opens the directory, or creates it if it is new. kCorrupt if the identity, the hard state or
+// groups are missing; the message says what is missing and that nothing was changed.
+Result<OpenDirectory> open_data_directory(storage::Directory& root, const BootstrapOptions& options,
+                                          const MakeLog& make_log);
+
+// Returns the replica of a group that was created with the data directory.
+[[nodiscard]] storage::LocalReplica first_replica(const storage::NodeIdentity& identity,
+                                                  GroupId group);
+
+[[nodiscard]] std::string group_directory_name(GroupId group);
+// Returns nothing if `name` is not the directory of a group.
+[[nodiscard]] std::optional<GroupId> group_of_directory(std::string_view name);
+
+}  // namespace lignum::server

@@ -1,0 +1,259 @@
+#include "server/group/host/group_files.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/config_history.h"
+#include "raft/hard_state.h"
+#include "server/base/env.h"
+#include "server/base/state_machine.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/host/group_host.h"
+#include "server/group/host/host_context.h"
+#include "server/replica/initial_state.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "server/state/meta/meta_state.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/io/file.h"
+#include "storage/log/log.h"
+#include "storage/log/log_repair.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment_preallocator.h"
+#include "storage/log/segmented_log.h"
+#include "storage/node/snapshot_file.h"
+#include "storage/node/snapshot_file_transfer.h"
+
+namespace lignum::server {
+
+namespace {
+
+std::string describe(const storage::TornTail& torn) {
+  return fmt::format(
+      "cut {} bytes at {} byte {}: a write that a crash tore and that was never acknowledged "
+      "(from entry {} on)",
+      torn.bytes, torn.file, torn.position, torn.index.value());
+}
+
+}  // namespace
+
+MakeLog make_segmented_log(const SegmentStoreOptions& options) {
+  return [options](storage::Directory& directory, const MakeLogRequest& request) -> Result<void> {
+    return storage::SegmentedLog::create(directory,
+                                         {.group = request.group,
+                                          .incarnation = request.incarnation,
+                                          .node = request.node,
+                                          .background = {},
+                                          .segment_bytes_min = options.segment_bytes_min,
+                                          .segment_bytes_max = options.segment_bytes_max});
+  };
+}
+
+OpenLog open_segmented_log(const SegmentStoreOptions& options) {
+  return
+      [options](storage::Directory& directory, const OpenLogRequest& request) -> Result<OpenedLog> {
+        storage::SegmentedLogOptions all{.group = request.group,
+                                         .incarnation = request.incarnation,
+                                         .node = request.node,
+                                         .background =
+                                             [&ports = request.ports](Work work, WorkDone done) {
+                                               ports.run(Pool::kPrepare, std::move(work),
+                                                         std::move(done));
+                                             },
+                                         .segment_bytes_min = options.segment_bytes_min,
+                                         .segment_bytes_max = options.segment_bytes_max,
+                                         .tail_cache_bytes = options.tail_cache_bytes,
+                                         .early_flush_bytes = options.early_flush_bytes,
+                                         .fresh_finder_bytes = options.fresh_finder_bytes,
+                                         .finder_memory_bytes = options.finder_memory_bytes};
+        if (request.group != kMetaGroup) {
+          all.describe = options.describe;
+          all.before_packing = options.before_packing;
+        }
+        TRY_ASSIGN(opened, storage::SegmentedLog::open(directory, all, request.evidence));
+        OpenedLog result{.log = std::move(opened.log), .remarks = std::move(opened.report.remarks)};
+        if (opened.report.torn) result.remarks.push_back(describe(*opened.report.torn));
+        return result;
+      };
+}
+
+BeginRepair repair_segmented_log(const SegmentStoreOptions& options) {
+  return [options](storage::Directory& directory, const OpenLogRequest& request) {
+    return storage::LogRepair::begin(directory,
+                                     {.group = request.group,
+                                      .incarnation = request.incarnation,
+                                      .node = request.node,
+                                      .background = {},
+                                      .segment_bytes_min = options.segment_bytes_min,
+                                      .segment_bytes_max = options.segment_bytes_max},
+                                     request.evidence);
+  };
+}
+
+namespace {
+
+// Rule B9: the term is at least that of the last entry; a vote of an earlier term counts nothing.
+raft::HardState at_boot(const std::optional<raft::HardState>& stored, Term last) {
+  raft::HardState state = stored.value_or(raft::HardState{});
+  if (state.term < last) {
+    state.term = last;
+    state.vote.reset();
+  }
+  return state;
+}
+
+}  // namespace
+
+bool OpenedGroup::unread() const {
+  constexpr std::array kPassing = {Errc::kIo, Errc::kTooManyFiles, Errc::kNoSpace,
+                                   Errc::kOverloaded, Errc::kPermissionDenied};
+  return error && std::ranges::find(kPassing, error->code()) != kPassing.end();
+}
+
+GroupIncarnation GroupFiles::incarnation() const {
+  return group_incarnation(shared_.directory.identity.cluster, group_);
+}
+
+raft::ConfigAt GroupFiles::first_config() const {
+  raft::ConfigAt config;
+  config.membership.voters = replica_.first_members;
+  return config;
+}
+
+Result<std::shared_ptr<storage::Directory>> GroupFiles::image_directory() {
+  if (!image_directory_) {
+    TRY_ASSIGN(opened, shared_.images->open_directory(group_directory_name(group_)));
+    // A process that was killed may have made it, and not synced that.
+    TRY(shared_.images->sync());
+    image_directory_ = std::move(opened);
+  }
+  return image_directory_;
+}
+
+std::optional<Error> GroupFiles::sync_error() const {
+  if (auto error = shared_.groups->sync_error()) return error;
+  if (auto error = shared_.images->sync_error()) return error;
+  if (auto error = log_directory_ ? log_directory_->sync_error() : std::nullopt) return error;
+  return image_directory_ ? image_directory_->sync_error() : std::nullopt;
+}
+
+OpenedGroup GroupFiles::open() {
+  OpenedGroup opened;
+  if (const auto outcome = read(opened); !outcome) {
+    opened.error = outcome.error();
+    opened.log.reset();
+  }
+  return opened;
+}
+
+Result<void> GroupFiles::read(OpenedGroup& opened) {
+  const OpenDirectory& node = shared_.directory;
+  const auto remark = [&opened](Severity severity, std::string text) {
+    opened.remarks.emplace_back(severity, std::move(text));
+  };
+  TRY(node.hard_state->read_hidden(group_));
+  TRY_ASSIGN(loaded, node.hard_state->load(group_));
+  for (const std::string& each : loaded.damage) remark(Severity::kWarn, each);
+  if (loaded.torn) remark(Severity::kWarn, "a vote that was being written was given up");
+  TRY_ASSIGN(images, image_directory());
+  opened.checkpoints = std::make_unique<Checkpoints>(group_, incarnation(), shared_.host.store,
+                                                     std::move(images), ports_);
+  TRY_ASSIGN(evidence, opened.checkpoints->evidence());
+  if (!log_directory_) {
+    TRY_ASSIGN(found, shared_.groups->open_directory(group_directory_name(group_)));
+    TRY(shared_.groups->sync());
+    log_directory_ = std::move(found);
+  }
+  // From here on it is the log.
+  opened.in_log = true;
+  TRY_ASSIGN(found, shared_.host.open_log(*log_directory_, log_request(std::move(evidence))));
+  for (const std::string& each : found.remarks) remark(Severity::kWarn, each);
+  opened.log = std::move(found.log);
+  const storage::Log& log = *opened.log;
+  TRY_ASSIGN(
+      settled,
+      opened.checkpoints->settle_snapshot([&log](Index index) -> Result<std::optional<LogId>> {
+        const auto id = log.id_at(index);
+        if (id || index < log.first_index() || index > log.last().index) return id;
+        return fail(Errc::kIo, fmt::format("the log's entry {} cannot be read now", index.value()));
+      }));
+  if (!settled.empty()) remark(Severity::kInfo, settled);
+  TRY(restore(loaded.state, opened));
+  opened.in_log = false;
+  return {};
+}
+
+Result<void> GroupFiles::restore(const std::optional<raft::HardState>& hard_state,
+                                 OpenedGroup& opened) {
+  const storage::Log& log = *opened.log;
+  if (group_ == kMetaGroup) {
+    opened.meta = std::make_unique<MetaState>();
+  } else {
+    opened.shards = std::make_unique<ShardState>(shared_.host.producer_sessions_max);
+  }
+  ConfiguredState machine(group_ == kMetaGroup ? static_cast<StateMachine&>(*opened.meta)
+                                               : static_cast<StateMachine&>(*opened.shards),
+                          first_config());
+  auto outcome = opened.checkpoints->restore(machine, log.first_index(), log.last().index);
+  if (opened.checkpoints->out_of_reach()) opened.state_from = log.first_index();
+  TRY_ASSIGN(restored, std::move(outcome));
+  if (!restored.remark.empty()) opened.remarks.emplace_back(Severity::kWarn, restored.remark);
+  opened.store_damaged = restored.store_damaged;
+  opened.applied = restored.mark;
+  TRY_ASSIGN(boot, read_boot(*opened.log, {.self = self(),
+                                           .group = incarnation(),
+                                           .hard_state = at_boot(hard_state, log.last().term),
+                                           .applied = restored.mark.id,
+                                           .config = machine.config()}));
+  opened.boot = std::move(boot);
+  return {};
+}
+
+OpenLogRequest GroupFiles::log_request(storage::LogEvidence evidence) const {
+  return {.group = group_,
+          .incarnation = incarnation(),
+          .node = shared_.directory.identity.incarnation,
+          .evidence = std::move(evidence),
+          .ports = ports_};
+}
+
+// A crash may have come between the switch to a log up to a state and the naming of that state: of
+// a log that cannot be opened, the list of its segments tells. It knows a few places only: an image
+// of another one stays as it is, and all of the log decides when that can be opened.
+Result<void> GroupFiles::settle_state(storage::Directory& images) {
+  TRY_ASSIGN(left, images.exists(storage::kImagePartName));
+  if (!left) return {};
+  TRY_ASSIGN(read, storage::read_manifest(*log_directory_));
+  const auto id_at = [&segments = read.manifest.segments](Index index) -> std::optional<LogId> {
+    for (const storage::SegmentRecord& each : segments) {
+      if (each.before.id.index == index) return each.before.id;
+      if (each.sealed && each.after.id.index == index) return each.after.id;
+    }
+    return std::nullopt;
+  };
+  const auto info = storage::read_image_info(images, storage::kImagePartName);
+  if (!info && info.error().code() == Errc::kIo) return std::unexpected(info.error());
+  if (info && id_at(info->applied.index) != info->applied) return {};
+  TRY(storage::settle_staged_image(images, incarnation(), id_at));
+  return {};
+}
+
+Result<std::unique_ptr<storage::LogRepair>> GroupFiles::begin_repair(Index flushed) {
+  TRY_ASSIGN(images, image_directory());
+  TRY(settle_state(*images));
+  const Checkpoints checkpoints(group_, incarnation(), shared_.host.store, std::move(images),
+                                ports_);
+  TRY_ASSIGN(evidence, checkpoints.evidence());
+  evidence.flushed = flushed;
+  return shared_.host.begin_repair(*log_directory_, log_request(std::move(evidence)));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,122 @@
+#pragma once
+
+// The files of one group on a node: its log, its images and its hard state.
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "server/base/env.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/host/group_host.h"
+#include "server/group/host/host_context.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "server/state/meta/meta_state.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/io/file.h"
+#include "storage/log/log.h"
+#include "storage/log/log_repair.h"
+#include "storage/log/segmented_log.h"
+#include "storage/node/replica_list.h"
+#include "storage/search/search_index_writer.h"
+
+namespace lignum::server {
+
+// Creates and opens the logs of a node's groups as segments in directories, for the group host.
+//
+// Deterministic: files go through storage::Directory, background work through the group's ports.
+
+struct SegmentStoreOptions {
+  std::size_t segment_bytes_min = storage::kSegmentBytesMin;
+  std::size_t segment_bytes_max = storage::kSegmentBytesMax;
+  std::size_t early_flush_bytes = storage::kEarlyFlushBytes;
+  std::size_t tail_cache_bytes = storage::kTailCacheBytes;
+  // As in storage::SegmentedLogOptions. The log of group 0 gets no finders and is not packed.
+  storage::DescribeBatch describe{};
+  std::size_t fresh_finder_bytes = storage::kFreshFinderBytes;
+  std::size_t finder_memory_bytes = storage::FinderWriter::kMemoryBytes;
+  std::function<Result<void>()> before_packing{};
+};
+
+[[nodiscard]] MakeLog make_segmented_log(const SegmentStoreOptions& options);
+// The remarks say what recovery cut or corrected.
+[[nodiscard]] OpenLog open_segmented_log(const SegmentStoreOptions& options);
+[[nodiscard]] BeginRepair repair_segmented_log(const SegmentStoreOptions& options);
+
+// The log and the state of a group, as found on disk.
+struct OpenedGroup {
+  // Messages for the operator.
+  std::vector<std::pair<Severity, std::string>> remarks;
+  // Why the group could not be opened. Then `log` is null, and other fields may be empty, too.
+  std::optional<Error> error;
+  // The error came from the log.
+  bool in_log = false;
+  // The first index of the log, if the log is sound but no state on this node reaches it.
+  std::optional<Index> state_from;
+  std::unique_ptr<storage::Log> log;
+  std::unique_ptr<Checkpoints> checkpoints;
+  // `meta` for the meta group, `shards` for a data group.
+  std::unique_ptr<MetaState> meta;
+  std::unique_ptr<ShardState> shards;
+  raft::Boot boot;
+  AppliedMark applied;
+  bool store_damaged = false;
+
+  // The files could not be read this time, but are not known to be damaged.
+  [[nodiscard]] bool unread() const;
+  [[nodiscard]] bool log_damaged() const {
+    return error && in_log && error->code() == Errc::kCorrupt;
+  }
+  [[nodiscard]] bool log_refused() const { return error && in_log && error->code() == Errc::kIo; }
+};
+
+// The files of one group: its log and the images of its state.
+//
+// Owned by the group's seat. Opens the files at boot and after a repair, and examines a damaged
+// log. Used by one thread at a time: the booting thread, the group's lane, or a pool thread for
+// which the lane waits.
+class GroupFiles {
+ public:
+  // All references must outlive this object.
+  GroupFiles(storage::LocalReplica replica, SharedParts& shared, Ports& ports)
+      : group_(replica.group), replica_(std::move(replica)), shared_(shared), ports_(ports) {}
+
+  [[nodiscard]] OpenedGroup open();
+  // Examines the whole of a damaged log. `flushed`: see storage::LogEvidence.
+  [[nodiscard]] Result<std::unique_ptr<storage::LogRepair>> begin_repair(Index flushed);
+  // The directory of the images. Always the same object, because it remembers a failed sync.
+  [[nodiscard]] Result<std::shared_ptr<storage::Directory>> image_directory();
+  // The error if a sync of one of the group's directories failed. The process must then end.
+  [[nodiscard]] std::optional<Error> sync_error() const;
+  [[nodiscard]] GroupIncarnation incarnation() const;
+  // The id by which other members know this replica.
+  [[nodiscard]] ReplicaId self() const {
+    return {.node = shared_.directory.identity.node, .incarnation = replica_.incarnation};
+  }
+
+ private:
+  // After a failure, `opened` contains everything found before it.
+  Result<void> read(OpenedGroup& opened);
+  // Restores the state. The log must be open.
+  Result<void> restore(const std::optional<raft::HardState>& hard_state, OpenedGroup& opened);
+  [[nodiscard]] OpenLogRequest log_request(storage::LogEvidence evidence) const;
+  [[nodiscard]] Result<void> settle_state(storage::Directory& images);
+  // The membership with which the log of the group begins.
+  [[nodiscard]] raft::ConfigAt first_config() const;
+
+  const GroupId group_;
+  const storage::LocalReplica replica_;
+  SharedParts& shared_;
+  Ports& ports_;
+  std::unique_ptr<storage::Directory> log_directory_;
+  std::shared_ptr<storage::Directory> image_directory_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,123 @@
+#pragma once
+
+// The parts that the group host is given, and the objects that the seats of its groups share.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/peer/snapshot_messages.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/options.h"
+#include "server/base/env.h"
+#include "server/consumers/coordinator.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
+#include "server/group/stream_sizes.h"
+#include "server/replica/clocks.h"
+#include "server/replica/disk_watchdog.h"
+#include "server/replica/repair/log_scrubber.h"
+#include "server/replica/snapshot/snapshot_sender.h"
+#include "server/state/shard/producer_table.h"
+#include "storage/io/file.h"
+#include "storage/log/log.h"
+#include "storage/log/log_repair.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::server {
+
+// An opened log and the remarks of its recovery (one line each, empty if there were none).
+struct OpenedLog {
+  std::unique_ptr<storage::Log> log;
+  std::vector<std::string> remarks;
+};
+
+struct OpenLogRequest {
+  GroupId group;
+  GroupIncarnation incarnation;
+  NodeIncarnation node;
+  // The log is damaged if it does not reach this.
+  storage::LogEvidence evidence;
+  // For the log's background work. Must outlive the log.
+  Ports& ports;
+};
+// Opens a log. `directory` must outlive it.
+using OpenLog =
+    std::function<Result<OpenedLog>(storage::Directory& directory, const OpenLogRequest& request)>;
+
+// Examines a damaged log, to repair it. May run on any thread.
+using BeginRepair = std::function<Result<std::unique_ptr<storage::LogRepair>>(
+    storage::Directory& directory, const OpenLogRequest& request)>;
+
+struct GroupHostParts {
+  storage::Directory& root;
+  BootstrapOptions bootstrap;
+  MakeLog make_log;
+  OpenLog open_log;
+  // The state store. `reset_store` drops it and creates it again.
+  storage::StateStore& store;
+  std::function<Result<void>()> reset_store;
+  std::function<std::unique_ptr<Ports>(GroupId)> make_ports;
+  Ports& boot_ports;
+  MetaDefaults defaults;
+  // The public key that is derived from this node's token. If empty, this node records none.
+  std::string cluster_key{};
+  // Number of producers that a shard remembers. The same on all nodes of a cluster, for ever.
+  std::size_t producer_sessions_max = ProducerTable::kSessionsMax;
+  ConsumerLimits consumer_limits{};
+  // For every group. Node and group are mixed into the seed. Use a new seed at every start.
+  raft::Options raft;
+  // Duration of a tick of the consensus cores.
+  std::int64_t tick_us = 50'000;
+  // The same for the repair of damaged logs.
+  std::int64_t repair_tick_us = 50'000;
+  // See ConfirmedClock.
+  std::int64_t clock_proof_us = ConfirmedClock::kProofUs;
+  // See Placer.
+  std::int64_t replace_after_us = 600'000'000;
+  // See ReplicaParts.
+  std::size_t snapshot_piece_bytes = net::kSnapshotPieceBytes;
+  // Limit for all snapshots together that this node sends. 0 means no limit.
+  std::uint64_t snapshot_bytes_per_second = TransferPace::kBytesPerSecond;
+  // If empty, a group whose log is damaged stays halted.
+  BeginRepair begin_repair{};
+  // How fast the logs of groups with other members are checked for damage.
+  ScrubPace scrub;
+};
+
+// The objects that all groups of a node share. Owned by the group host; outlives the seats.
+struct SharedParts {
+  explicit SharedParts(GroupHostParts given)
+      : host(std::move(given)),
+        pace(host.snapshot_bytes_per_second),
+        disk(host.raft.election_ticks) {}
+  [[nodiscard]] ReplicaId self() const {
+    return {.node = directory.identity.node, .incarnation = directory.identity.incarnation};
+  }
+
+  GroupHostParts host;
+  TransferPace pace;
+  DiskWatch disk;
+  HighestStamp highest_stamp;
+  // Filled in when the host opens.
+  OpenDirectory directory;
+  // Other nodes have joined this one, or were joined by it. A damaged log may not say so any more.
+  bool met_others = false;
+  // The directories of logs and images. Each group has its own directory in both.
+  std::unique_ptr<storage::Directory> groups;
+  std::unique_ptr<storage::Directory> images;
+  Router router;
+  StreamSizes sizes;
+  // Called on the meta group's lane after it has published its catalogue.
+  std::function<void()> catalogue_changed = [] {};
+  // Called on the lane of a group that has removed the replica on this node.
+  std::function<void()> removed = [] {};
+};
+
+}  // namespace lignum::server

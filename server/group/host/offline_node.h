@@ -1,0 +1,76 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/recovery.h"
+#include "server/base/env.h"
+#include "server/group/host/group_files.h"
+#include "server/group/host/group_host.h"
+#include "server/group/host/recovery_report.h"
+#include "storage/io/file.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::server {
+
+// The replicas in the data directory of a node that is not running. Shows their state, and recovers
+// groups that have lost their quorum (raft/recovery.h).
+//
+// The directory is opened as at a start, with the same recovery of its logs, but nothing is
+// started: no ticks, no messages, no elections. The caller must hold the directory's lock. For one
+// thread; blocks.
+//
+// The recovery of a group is one durable step on each node. On the seed, the step is the flush of
+// one entry, from which a later start learns everything; the hard state is written after it. On the
+// other nodes, the step is the write of one hard state. A crash leaves the state before or after
+// the step, and a repeated call recognizes a step that was done.
+class OfflineNode {
+ public:
+  struct Parts {
+    storage::Directory& root;
+    storage::StateStore& store;
+    std::function<Result<void>()> reset_store;
+    SegmentStoreOptions segments;
+    Now now;
+    // Reports the findings of open() to the operator.
+    std::function<void(Severity, const std::string&)> report;
+  };
+  // kNotFound if there is no node's data. Other errors as for GroupHost::open.
+  static Result<std::unique_ptr<OfflineNode>> open(Parts parts);
+  ~OfflineNode();
+  OfflineNode(const OfflineNode&) = delete;
+  OfflineNode& operator=(const OfflineNode&) = delete;
+
+  // The replicas of all groups that could be opened. Damaged ones were reported and cannot survive.
+  [[nodiscard]] std::vector<GroupSurvivor> survivors();
+  // Groups that could not be read this time. Their replicas may have more entries than any other.
+  [[nodiscard]] const std::vector<GroupId>& unread() const { return unread_; }
+  [[nodiscard]] NodeId node() const { return host_->identity().node; }
+
+  // Does this node's part of `plan`. `told` is the survivor of this node from which the plan was
+  // made. Returns true if the step was done now, false if it was done before. kInvalidArgument if
+  // the replica has changed since, kNotFound if the group cannot be opened here, kIo or kNoSpace.
+  Result<bool> recover(const GroupSurvivor& told, const raft::RecoveryPlan& plan);
+
+ private:
+  class Lane;
+  explicit OfflineNode(Parts parts);
+
+  [[nodiscard]] Replica* find(GroupId group);
+  Result<void> append(storage::Log& log, Entry entry);
+
+  Parts parts_;
+  // Posted tasks that have not run yet. No task runs inside the call that posted it.
+  std::deque<Task> tasks_;
+  std::unique_ptr<Ports> boot_ports_;
+  std::unique_ptr<GroupHost> host_;
+  std::vector<GroupId> unread_;
+};
+
+}  // namespace lignum::server

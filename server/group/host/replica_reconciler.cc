@@ -1,0 +1,302 @@
+#include "server/group/host/replica_reconciler.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "raft/hard_state.h"
+#include "server/base/env.h"
+#include "server/group/host/data_directory.h"
+#include "server/group/host/group_files.h"
+#include "server/group/host/host_context.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "storage/io/file.h"
+#include "storage/node/hard_state_file.h"
+#include "storage/node/identity_file.h"
+#include "storage/node/replica_list.h"
+
+namespace lignum::server {
+
+bool LocalReplicas::listed(GroupId group) const {
+  return std::ranges::find(replicas_, group, &storage::LocalReplica::group) != replicas_.end();
+}
+
+Result<void> LocalReplicas::clean_up() {
+  replicas_ = shared_.directory.replicas;
+  TRY_ASSIGN(names, shared_.groups->list());
+  for (const std::string& name : names) {
+    const auto group = group_of_directory(name);
+    if (!group || listed(*group)) continue;
+    // What a full disk keeps is deleted at a later start, or before the next replica of the group.
+    const auto deleted = delete_files(*group);
+    if (!deleted && deleted.error().code() != Errc::kNoSpace) return deleted;
+  }
+  return {};
+}
+
+Result<void> LocalReplicas::add(const storage::LocalReplica& replica) {
+  // There must be a list before there is a directory that is not listed. An earlier attempt may
+  // have left files, too.
+  TRY(take_from_list(replica.group));
+  TRY(delete_files(replica.group));
+  TRY(shared_.directory.hard_state->make_room(replica.group));
+  const storage::NodeIdentity& identity = shared_.directory.identity;
+  TRY_ASSIGN(directory, shared_.groups->open_directory(group_directory_name(replica.group)));
+  TRY(shared_.host.make_log(*directory,
+                            {.group = replica.group,
+                             .incarnation = group_incarnation(identity.cluster, replica.group),
+                             .node = identity.incarnation}));
+  TRY(shared_.groups->sync());
+  std::vector<storage::LocalReplica> now = replicas_;
+  now.push_back(replica);
+  std::ranges::sort(now, {}, &storage::LocalReplica::group);
+  TRY(storage::store_replica_list(shared_.host.root, now));
+  replicas_ = std::move(now);
+  return {};
+}
+
+Result<void> LocalReplicas::take_from_list(GroupId group) {
+  std::vector<storage::LocalReplica> now = replicas_;
+  std::erase_if(now, [group](const auto& replica) { return replica.group == group; });
+  TRY(storage::store_replica_list(shared_.host.root, now));
+  replicas_ = std::move(now);
+  return {};
+}
+
+Result<void> LocalReplicas::remove(GroupId group) {
+  TRY(take_from_list(group));
+  // The empty state stays, and shows that there was a replica.
+  if (!had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
+  return delete_files(group);
+}
+
+bool LocalReplicas::had(GroupId group) const {
+  const auto voted = shared_.directory.hard_state->load(group);
+  return !voted || voted->state;
+}
+
+// The large files go first: on a full disk the store has no room before that. The directory of the
+// log goes last: it shows that something is left to delete.
+Result<void> LocalReplicas::delete_files(GroupId group) {
+  const std::string name = group_directory_name(group);
+  if (had(group)) TRY(shared_.directory.hard_state->store(group, raft::HardState{}));
+  for (storage::Directory* const parent : {shared_.images.get(), shared_.groups.get()}) {
+    TRY(empty_directory(*parent, name));
+  }
+  TRY(shared_.host.store.drop(Checkpoints::prefix_of(group)));
+  for (storage::Directory* const parent : {shared_.images.get(), shared_.groups.get()}) {
+    TRY_ASSIGN(exists, parent->exists(name));
+    if (!exists) continue;
+    TRY(parent->remove(name));
+    TRY(parent->sync());
+  }
+  return {};
+}
+
+Result<void> LocalReplicas::empty_directory(storage::Directory& parent, const std::string& name) {
+  TRY_ASSIGN(exists, parent.exists(name));
+  if (!exists) return {};
+  TRY_ASSIGN(directory, parent.open_directory(name));
+  TRY_ASSIGN(files, directory->list());
+  for (const std::string& file : files) TRY(directory->remove(file));
+  return {};
+}
+
+namespace {
+
+storage::LocalReplica replica_for(const storage::NodeIdentity& identity, GroupId group,
+                                  const net::GroupRoute& route, NodeIncarnation incarnation) {
+  storage::LocalReplica replica = first_replica(identity, group);
+  replica.incarnation = incarnation;
+  if (!route.first_members.empty()) replica.first_members = route.first_members;
+  return replica;
+}
+
+}  // namespace
+
+SeatKeeper::SeatKeeper(SharedParts& shared, LocalReplicas& local)
+    : shared_(shared), local_(local), ports_(shared.host.make_ports(kMetaGroup)) {
+  ports_->on_wake([this] { look(); });
+}
+
+void SeatKeeper::look() {
+  if (stopping_) return;
+  if (dismissed_ != nullptr) {
+    // Something else may have set the timer to an earlier time.
+    if (ports_->now().monotonic_us < delete_at_) return ports_->wake_at(delete_at_);
+    return delete_files(std::exchange(dismissed_, nullptr));
+  }
+  if (busy_) return;
+  const Difference found = difference();
+  if (found.empty()) return;
+  const std::int64_t now = ports_->now().monotonic_us;
+  const bool soon = !found.unwanted.empty() || !found.missing.empty();
+  ports_->wake_at(now + (soon ? kTickUs : kSlowTickUs));
+  // An old copy of the catalogue may want a replica again that was deleted since. It would come
+  // back without its votes and records.
+  shared_.router.on_meta([this, now](MetaGroup& meta) {
+    meta.when_current(now + kTickUs, [this](const Result<void>& current) {
+      if (current) return step();
+      ports_->wake_at(ports_->now().monotonic_us + kAgainUs);
+    });
+  });
+}
+
+SeatKeeper::Difference SeatKeeper::difference() const {
+  const auto table = shared_.router.table();
+  const ReplicaId self = shared_.self();
+  // A catalogue that does not know this node says nothing about its replicas.
+  const auto known = [&](const net::NodeRoute& node) { return node.replica == self; };
+  if (table == nullptr || std::ranges::none_of(table->nodes(), known)) return {};
+  const auto here = shared_.router.seats();
+  Difference found;
+  for (const auto& [group, route] : table->group_routes()) {
+    if (group == kMetaGroup) continue;
+    const auto wanted = std::ranges::find(route.replicas, self.node, &ReplicaId::node);
+    const bool wants = wanted != route.replicas.end();
+    const auto seat = here->find(group);
+    if (seat != here->end()) {
+      const NodeIncarnation present = seat->second->self().incarnation;
+      if (!wants) found.unwanted.push_back(seat->second);
+      if (wants && wanted->incarnation != present) found.replaced.push_back(seat->second);
+      continue;
+    }
+    // A group cannot begin without a majority of its first members. So each of them is made once,
+    // even if the catalogue has moved it since.
+    const auto first = std::ranges::find(route.first_members, self.node, &ReplicaId::node);
+    const bool begins = first != route.first_members.end() && !local_.had(group);
+    if (!begins && !wants) continue;
+    found.missing.push_back(replica_for(shared_.directory.identity, group, route,
+                                        begins ? first->incarnation : wanted->incarnation));
+  }
+  return found;
+}
+
+void SeatKeeper::step() {
+  if (stopping_ || busy_) return;
+  const Difference found = difference();
+  const auto table = shared_.router.table();
+  for (const auto* const seats : {&found.unwanted, &found.replaced}) {
+    for (GroupSeat* const seat : *seats) {
+      if (seat->removed() || mutant(Mutant::kFilesDeletedUnasked)) {
+        return dismiss(seat);
+      }
+      seat->ask_to_leave(table->nodes());
+    }
+  }
+  if (!found.missing.empty()) make(found.missing.front());
+}
+
+void SeatKeeper::make(const storage::LocalReplica& replica) {
+  busy_ = true;
+  seats_.push_back(std::make_unique<GroupSeat>(replica, shared_));
+  GroupSeat* const seat = seats_.back().get();
+  const auto opened = std::make_shared<OpenedGroup>();
+  ports_->run(
+      Pool::kBackground,
+      [this, seat, opened, replica]() -> Result<void> {
+        TRY(local_.add(replica));
+        TRY_ASSIGN(found, seat->open());
+        *opened = std::move(found);
+        return {};
+      },
+      [this, opened, replica](const Result<void>& outcome) {
+        if (outcome && !stopping_) return seat_new(opened);
+        // Nobody else knows of the seat.
+        seats_.pop_back();
+        done(outcome, fmt::format("a replica of group {} cannot be made", replica.group.value()));
+      });
+}
+
+void SeatKeeper::seat_new(std::shared_ptr<OpenedGroup> opened) {
+  GroupSeat* const seat = seats_.back().get();
+  seat->ports().post([this, seat, opened = std::move(opened)] {
+    const Result<void> seated = seat->seat(std::move(*opened));
+    ports_->post([this, seat, seated] {
+      publish(seat->id(), seat);
+      seat->start_repair();
+      seat->start([] {});
+      done(seated, "a new replica cannot begin");
+    });
+  });
+}
+
+void SeatKeeper::dismiss(GroupSeat* seat) {
+  busy_ = true;
+  publish(seat->id(), nullptr);
+  seat->stop([this, seat] {
+    ports_->post([this, seat] {
+      if (stopped_) return done({}, {});
+      // A request that had found the seat before has reached it by then, and was refused.
+      dismissed_ = seat;
+      delete_at_ = ports_->now().monotonic_us + kGraceUs;
+      ports_->wake_at(delete_at_);
+    });
+  });
+}
+
+void SeatKeeper::delete_files(GroupSeat* seat) {
+  seat->release([this, seat] {
+    ports_->run(
+        Pool::kBackground, [this, seat] { return local_.remove(seat->id()); },
+        [this, seat](const Result<void>& outcome) {
+          if (!outcome) {
+            // Again, before anything else is made or deleted.
+            dismissed_ = seat;
+            delete_at_ = ports_->now().monotonic_us + kTickUs;
+          }
+          done(outcome, fmt::format("the files of group {} cannot be deleted", seat->id().value()));
+        });
+  });
+}
+
+void SeatKeeper::done(const Result<void>& outcome, const std::string& what) {
+  busy_ = dismissed_ != nullptr;
+  if (!outcome) {
+    const std::string text = fmt::format("{}: {}", what, outcome.error().describe());
+    // Other groups use the same files: the votes, and the directories.
+    if (outcome.error().code() == Errc::kIo) ports_->disk_failed(text);
+    if (std::exchange(reported_, text) != text) ports_->report(Severity::kError, text);
+  }
+  if (stopped_) return std::exchange(stopped_, nullptr)();
+  // After a failure not at once.
+  if (outcome) return look();
+  ports_->wake_at(ports_->now().monotonic_us + kTickUs);
+}
+
+void SeatKeeper::publish(GroupId group, GroupSeat* seat) {
+  auto table = std::make_shared<Router::Seats>(*shared_.router.seats());
+  if (seat == nullptr) {
+    table->erase(group);
+  } else {
+    table->emplace(group, seat);
+  }
+  shared_.router.set_seats(std::move(table));
+}
+
+void SeatKeeper::on_removed() {
+  ports_->post([this] { look(); });
+}
+
+void SeatKeeper::stop(Task stopped) {
+  ports_->post([this, stopped = std::move(stopped)]() mutable {
+    stopping_ = true;
+    // Its files stay listed: the next start finds that the replica is not wanted.
+    if (!busy_ || dismissed_ != nullptr) return stopped();
+    stopped_ = std::move(stopped);
+  });
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,232 @@
+#include "server/group/membership_reconciler.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/membership.h"
+#include "server/base/env.h"
+#include "server/replica/replica.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Below this number of voters no second one is taken in.
+constexpr std::size_t kVotersMin = 3;
+
+bool holds(std::span<const ReplicaId> replicas, const ReplicaId& replica) {
+  return std::ranges::find(replicas, replica) != replicas.end();
+}
+
+// It answers, and lacks no more than `lag_max` entries. A new member counts as active before it has
+// ever replied: its node may not have made it yet.
+bool ready(std::span<const raft::PeerStatus> peers, const ReplicaId& replica, Index last,
+           std::uint64_t lag_max) {
+  const auto peer = std::ranges::find(peers, replica, &raft::PeerStatus::replica);
+  return peer != peers.end() && peer->recently_active && peer->match > Index(0) &&
+         peer->match + lag_max >= last;
+}
+
+// False while too few nodes are available. The group then keeps the voters that it has.
+bool changes_voters(const WantedMembers& wanted) {
+  return wanted.single_voter || wanted.voters.size() >= kVotersMin;
+}
+
+}  // namespace
+
+WantedMembers keep_members(WantedMembers wanted, const raft::Membership& now,
+                           std::span<const raft::PeerStatus> peers) {
+  std::vector<ReplicaId> members = now.members();
+  std::erase_if(members, [&](const ReplicaId& member) {
+    const auto peer = std::ranges::find(peers, member, &raft::PeerStatus::replica);
+    return peer != peers.end() && !peer->recently_active;
+  });
+  for (auto* const list : {&wanted.voters, &wanted.learners}) {
+    for (ReplicaId& replica : *list) {
+      const auto there = std::ranges::find(members, replica.node, &ReplicaId::node);
+      if (there != members.end()) replica = *there;
+    }
+  }
+  return wanted;
+}
+
+std::vector<raft::MemberChange> next_member_changes(const raft::Membership& now,
+                                                    const WantedMembers& catalogue,
+                                                    std::span<const raft::PeerStatus> peers,
+                                                    Index last, std::uint64_t lag_max) {
+  const WantedMembers wanted = keep_members(catalogue, now, peers);
+  std::vector<raft::MemberChange> changes;
+  for (const auto* const list : {&wanted.voters, &wanted.learners}) {
+    for (const ReplicaId& replica : *list) {
+      if (now.contains(replica)) continue;
+      changes.push_back({.replica = replica, .role = raft::MemberRole::kLearner});
+    }
+  }
+  if (!changes.empty() || !changes_voters(wanted)) return changes;
+  if (wanted.single_voter) {
+    // The leader itself is not among its peers.
+    const ReplicaId& last_one = wanted.voters.front();
+    const bool leads = std::ranges::count(peers, last_one, &raft::PeerStatus::replica) == 0;
+    if (!leads && !ready(peers, last_one, last, lag_max)) return {};
+  }
+  for (const ReplicaId& replica : wanted.voters) {
+    if (now.is_voter(replica)) continue;
+    if (ready(peers, replica, last, lag_max)) {
+      changes.push_back({.replica = replica, .role = raft::MemberRole::kVoter});
+    } else if (!mutant(Mutant::kSuccessorNotAwaited)) {
+      return {};
+    }
+  }
+  for (const ReplicaId& member : now.members()) {
+    if (holds(wanted.voters, member)) continue;
+    if (!holds(wanted.learners, member)) {
+      changes.push_back({.replica = member, .role = raft::MemberRole::kNone});
+    } else if (now.is_voter(member)) {
+      changes.push_back({.replica = member, .role = raft::MemberRole::kLearner});
+    }
+  }
+  return changes;
+}
+
+WantedMembers wanted_members(const net::RoutingTable* table, GroupId group) {
+  WantedMembers wanted;
+  if (table == nullptr) return wanted;
+  const auto route = table->group_routes().find(group);
+  if (route == table->group_routes().end()) return wanted;
+  for (const ReplicaId& replica : route->second.replicas) {
+    const bool known = std::ranges::any_of(table->nodes(), [&](const net::NodeRoute& node) {
+      return node.replica.node == replica.node && !node.address.empty();
+    });
+    if (known) wanted.voters.push_back(replica);
+  }
+  wanted.single_voter = route->second.replicas.size() == 1 && wanted.voters.size() == 1 &&
+                        std::ranges::all_of(table->nodes(), [&](const net::NodeRoute& node) {
+                          return node.draining != (node.replica.node == wanted.voters.front().node);
+                        });
+  if (group != kMetaGroup) return wanted;
+  for (const net::NodeRoute& node : table->nodes()) {
+    if (node.address.empty() || holds(wanted.voters, node.replica)) continue;
+    wanted.learners.push_back(node.replica);
+  }
+  return wanted;
+}
+
+bool MemberKeeper::complete() const {
+  const raft::Membership& members = replica_.core().membership();
+  const WantedMembers wanted = keep_members(catalogue_.wanted(), members, replica_.core().peers());
+  const auto contained = [&](const ReplicaId& replica) { return members.contains(replica); };
+  if (!std::ranges::all_of(wanted.voters, contained)) return false;
+  if (!std::ranges::all_of(wanted.learners, contained)) return false;
+  if (!changes_voters(wanted)) return true;
+  return !members.joint() && std::ranges::is_permutation(members.voters, wanted.voters) &&
+         members.learners.size() == wanted.learners.size();
+}
+
+std::optional<std::int64_t> MemberKeeper::on_timer(const Now& now) {
+  if (!replica_.admitting() || complete()) return std::nullopt;
+  if (next_tick_ <= now.monotonic_us) {
+    next_tick_ = now.monotonic_us + kTickUs;
+    // An old copy of the catalogue must not take away who has just joined.
+    catalogue_.when_current([this, alive = lifetime_.flag()] {
+      if (*alive) step();
+    });
+  }
+  return next_tick_;
+}
+
+void MemberKeeper::step() {
+  const raft::Core& core = replica_.core();
+  if (!replica_.admitting() || core.membership().joint()) return;
+  report_stalled();
+  std::vector<raft::MemberChange> changes = next_member_changes(
+      core.membership(), catalogue_.wanted(), core.peers(), core.last().index, kLagMax);
+  const auto removes_self = [&](const raft::MemberChange& change) {
+    return change.replica == core.self() && change.role != raft::MemberRole::kVoter;
+  };
+  if (std::ranges::any_of(changes, removes_self)) {
+    if (hand_over()) return;
+    // Nobody else votes yet that should lead. It stays until somebody does.
+    std::erase_if(changes, removes_self);
+  }
+  // What is refused now is tried again at the next tick.
+  if (!changes.empty()) static_cast<void>(replica_.change_membership(changes));
+}
+
+void MemberKeeper::report_stalled() const {
+  const raft::Core& core = replica_.core();
+  const std::vector<raft::PeerStatus> peers = core.peers();
+  const WantedMembers wanted = keep_members(catalogue_.wanted(), core.membership(), peers);
+  for (const raft::PeerStatus& peer : peers) {
+    // A replica that moved away and back is not late while its predecessor still votes.
+    const bool votes =
+        std::ranges::count(core.membership().voters, peer.replica.node, &ReplicaId::node) > 0;
+    if (!peer.recently_active && !votes && holds(wanted.voters, peer.replica)) {
+      catalogue_.stalled(peer.replica.node);
+    }
+  }
+}
+
+bool MemberKeeper::hand_over() {
+  const raft::Core& core = replica_.core();
+  const std::vector<raft::PeerStatus> peers = core.peers();
+  const WantedMembers wanted = keep_members(catalogue_.wanted(), core.membership(), peers);
+  for (const ReplicaId& replica : wanted.voters) {
+    if (replica == core.self() || !core.membership().is_voter(replica)) continue;
+    if (!ready(peers, replica, core.last().index, kLagMax)) continue;
+    // What is refused now is tried again at the next tick.
+    static_cast<void>(replica_.transfer_leadership(replica));
+    return true;
+  }
+  return false;
+}
+
+ReplicaId preferred_leader(GroupId group, const raft::Membership& members) {
+  return members.voters.at(group.value() % members.voters.size());
+}
+
+bool LeaderSpread::successor_ready(ReplicaId preferred) const {
+  const raft::Core& core = replica_.core();
+  if (!replica_.admitting() || core.membership().joint() || preferred == core.self()) return false;
+  return std::ranges::any_of(core.peers(), [&](const raft::PeerStatus& peer) {
+    return peer.replica == preferred && peer.recently_active &&
+           peer.match + MemberKeeper::kLagMax >= core.last().index;
+  });
+}
+
+ReplicaId LeaderSpread::preferred() const {
+  const raft::Membership& members = replica_.core().membership();
+  const std::vector<ReplicaId> wanted = wanted_();
+  if (!wanted.empty()) {
+    const auto first = std::ranges::find(members.voters, wanted.front().node, &ReplicaId::node);
+    if (first != members.voters.end()) return *first;
+  }
+  return preferred_leader(replica_.group(), members);
+}
+
+void LeaderSpread::on_tick(const Now& now) {
+  if (!replica_.admitting()) return ready_since_us_.reset();
+  if (now.monotonic_us < next_look_us_) return;
+  next_look_us_ = now.monotonic_us + kLookUs;
+  const ReplicaId preferred = this->preferred();
+  if (!successor_ready(preferred)) {
+    if (now.monotonic_us - ready_at_us_ > kSilenceUs) ready_since_us_.reset();
+    return;
+  }
+  ready_at_us_ = now.monotonic_us;
+  if (!ready_since_us_) ready_since_us_ = now.monotonic_us;
+  if (now.monotonic_us - *ready_since_us_ < pause_us_) return;
+  ready_since_us_.reset();
+  pause_us_ = std::min(2 * pause_us_, kPauseMostUs);
+  // What is refused now is tried again after the next pause.
+  static_cast<void>(replica_.transfer_leadership(preferred));
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,900 @@
+#include "server/group/meta/meta_group.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <bit>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/buggify.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/entry.h"
+#include "server/access/access_table.h"
+#include "server/base/env.h"
+#include "server/base/pending_counts.h"
+#include "server/base/stream_settings.h"
+#include "server/base/waiters.h"
+#include "server/group/data/data_group.h"
+#include "server/group/group.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/membership_reconciler.h"
+#include "server/group/meta/replica_allocator.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/replica/housekeeper.h"
+#include "server/replica/replica.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/meta_state.h"
+#include "server/state/meta/placement.h"
+#include "server/state/meta/stream_config.h"
+#include "server/state/meta/user_table.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+namespace {
+
+using GroupShards = std::map<GroupId, std::vector<ShardSettings>>;
+
+void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
+  for (std::uint32_t number = 0; number < stream.shards.size(); ++number) {
+    const ShardKey shard{.stream = stream.id, .shard = ShardNumber(number)};
+    for (const net::Section& section : stream.sections(shard.shard)) {
+      shards[section.group].push_back({.key = net::stored_key(shard, section.number),
+                                       .start = section.first,
+                                       .chain = {},
+                                       .retention_ms = stream.retention_ms,
+                                       .retention_bytes = stream.retention_bytes,
+                                       .after = section.after});
+    }
+  }
+}
+
+// Validates the settings that a request gives for a stream with `shards` shards. Only those can
+// differ from an existing stream.
+Result<StreamSettings> requested_settings(const CreateStreamRequest& request, std::size_t shards) {
+  TRY_ASSIGN(stream,
+             update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
+                           {.retention_ms = request.retention_ms,
+                            .retention_bytes = request.retention_bytes,
+                            .config = request.config}));
+  return StreamSettings{
+      .shards = request.shards,
+      .retention_ms = request.retention_ms ? std::optional(stream.retention_ms) : std::nullopt,
+      .retention_bytes =
+          request.retention_bytes ? std::optional(stream.retention_bytes) : std::nullopt,
+      .config = std::move(stream.config)};
+}
+
+// The shards of the streams that were created or changed since `before`. Returns nothing if the
+// groups must compare all their shards with the catalogue: a stream was deleted or a shard moves.
+std::optional<GroupShards> changed_shards(const net::RoutingTable& table,
+                                          const net::RoutingTable& before) {
+  GroupShards shards;
+  for (const StreamId id : table.changed_since(before)) {
+    const net::StreamRoute* const stream = table.find(id);
+    const net::StreamRoute* const old = before.find(id);
+    if (stream == nullptr || !stream->moved.empty() || (old != nullptr && !old->moved.empty())) {
+      return std::nullopt;
+    }
+    add_shards(*stream, shards);
+  }
+  return shards;
+}
+
+GroupShards all_shards(const net::RoutingTable& table) {
+  GroupShards shards;
+  for (const GroupId group : table.groups()) shards[group];
+  for (const net::StreamRoute* stream : table.streams()) add_shards(*stream, shards);
+  return shards;
+}
+
+// A group that another node leads is looked after there; whoever begins to lead it looks again.
+bool led_elsewhere(DataGroup& group) {
+  const Replica& replica = group.replica();
+  return !replica.admitting() && replica.refusal().code() == Errc::kNotLeader;
+}
+
+// What is left undone here is found by the next round of whoever leads.
+Reply<Done> led_elsewhere_is_fine(Reply<Done> reply) {
+  return [reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
+    const bool elsewhere = !outcome && outcome.error().error.code() == Errc::kNotLeader;
+    reply(elsewhere ? std::expected<Done, Refusal>(Done{}) : std::move(outcome));
+  };
+}
+
+// The catalogue has the stream as it was asked for: this is no failure to make or change it.
+std::unexpected<Refusal> unsettled(const Refusal& refusal, std::string_view stream,
+                                   std::string_view state) {
+  const Error& why = refusal.error;
+  return refuse(why.code() == Errc::kHalted ? Errc::kHalted : Errc::kUnknownOutcome,
+                fmt::format("stream '{}' is {} yet: {}", stream, state, why.describe()));
+}
+
+// One answer out of several.
+struct Gathered {
+  std::size_t open = 0;
+  std::optional<Refusal> refusal;
+  Reply<Done> done;
+};
+
+}  // namespace
+
+MetaGroup::MetaGroup(Parts parts, Ports& ports, Router& router)
+    : Group(std::move(parts.replica), parts.applied, std::move(parts.state), ports,
+            std::move(parts.damaged)),
+      router_(router),
+      state_(static_cast<MetaState*>(&machine())),
+      members_(replica_,
+               {.wanted = [this] { return wanted_members(state_->table().get(), kMetaGroup); },
+                .when_current =
+                    [this](Task task) {
+                      when_current(ports_.now().monotonic_us + kOwnDeadlineUs,
+                                   [task = std::move(task)](const auto& current) mutable {
+                                     if (current) task();
+                                   });
+                    },
+                .stalled = [this](NodeId node) { note_stalled(kMetaGroup, node); }}),
+      placer_(replica_, state_->map(), parts.replace_after_us),
+      sizes_(replica_, parts.sizes, ports),
+      identity_(parts.identity),
+      data_groups_(std::move(parts.data_groups)),
+      defaults_(parts.defaults),
+      cluster_key_(std::move(parts.cluster_key)),
+      catalogue_changed_(std::move(parts.catalogue_changed)) {
+  publish();
+}
+
+void MetaGroup::start(Task settled) {
+  Group::start(std::move(settled));
+  replica_.wake_by(ports_.now().monotonic_us + SizeKeeper::kTickUs);
+  catalogue_changed_();
+}
+
+void MetaGroup::stop(Task done) {
+  epoch_waiters_.stop();
+  Group::stop(std::move(done));
+}
+
+void MetaGroup::on_admitting() {
+  if (!members_.complete() || misses_token()) replica_.wake_by(ports_.now().monotonic_us);
+  placer_.on_admitting();
+  if (placer_.active()) replica_.wake_by(ports_.now().monotonic_us);
+  note_nodes_again();
+  begin();
+}
+
+void MetaGroup::begin() {
+  begin_at_.reset();
+  reconciled_ = nullptr;
+  const auto go_on = [this](const std::expected<Done, Refusal>& outcome) {
+    if (!outcome) {
+      // Another leader tries by itself; this one again, as long as it leads.
+      if (!std::exchange(begin_failed_, true)) {
+        ports_.report(Severity::kError,
+                      fmt::format("the cluster is not initialised yet, trying again: {}",
+                                  outcome.error().error.describe()));
+      }
+      if (replica_.admitting()) {
+        begin_at_ = ports_.now().monotonic_us + kBeginRetryUs;
+        replica_.wake_by(*begin_at_);
+      }
+      return settle();
+    }
+    reconcile(ports_.now().monotonic_us + kOwnDeadlineUs,
+              [this](const std::expected<Done, Refusal>& /*outcome*/) { settle(); });
+  };
+  if (state_->cluster()) return go_on(Done{});
+  InitClusterCommand command{.cluster = identity_.cluster.bytes,
+                             .node = {.node = identity_.node, .incarnation = identity_.incarnation},
+                             .data_groups = data_groups_,
+                             .others = {}};
+  for (const ReplicaId& member : identity_.members) {
+    if (member.node == identity_.node) continue;
+    command.others.push_back(member);
+  }
+  propose(encode_init_cluster(command), ports_.now().monotonic_us + kOwnDeadlineUs, go_on);
+}
+
+void MetaGroup::on_leadership_lost() {
+  begin_at_.reset();
+  producers_left_ = 0;
+  if (mutant(Mutant::kProducersWaitForEver)) return;
+  for (auto& waiting : std::exchange(producers_waiting_, {})) {
+    waiting(std::unexpected(not_admitting()));
+  }
+}
+
+void MetaGroup::on_applied(const Entry& entry) {
+  // A recovery from a lost quorum passes ids over.
+  if (entry.header.kind == EntryKind::kMembership) publish();
+  if (entry.header.kind != EntryKind::kCommand) return;
+  publish();
+  // A stream that is created and deleted between two rounds is in neither of their tables.
+  if (std::holds_alternative<StreamDeleted>(state_->last_outcome())) reconciled_ = nullptr;
+  const auto& done = moves().moves();
+  if (replica_.admitting() && !done.empty() && done.back().time == entry.header.append_time) {
+    const MoveBook::Move& move = done.back();
+    ports_.report(Severity::kInfo,
+                  fmt::format("{}/{} moved from group {} to {}: {}", move.stream,
+                              move.shard.value(), move.from.value(), move.to.value(), move.reason));
+  }
+  if (!members_.complete() || misses_token()) replica_.wake_by(ports_.now().monotonic_us);
+  if (replica_.admitting() && placer_.active()) {
+    next_place_ = 0;
+    replica_.wake_by(ports_.now().monotonic_us);
+  }
+  // Alone, whoever asked for the change sees to the shards.
+  if (!replica_.alone()) reconcile_changes_at(ports_.now().monotonic_us + kReconcileSoonUs);
+}
+
+void MetaGroup::on_restored() {
+  if (!mutant(Mutant::kRestoredCatalogueNotServed)) publish();
+  reconcile_soon();
+}
+
+void MetaGroup::reconcile_soon() { reconcile_at(ports_.now().monotonic_us + kReconcileSoonUs); }
+
+void MetaGroup::reconcile_at(std::int64_t monotonic_us) {
+  reconciled_ = nullptr;
+  reconcile_changes_at(monotonic_us);
+}
+
+void MetaGroup::reconcile_changes_at(std::int64_t monotonic_us) {
+  next_reconcile_ = dirty_ ? std::min(next_reconcile_, monotonic_us) : monotonic_us;
+  dirty_ = true;
+  replica_.wake_by(next_reconcile_);
+}
+
+void MetaGroup::when_current(std::int64_t deadline_monotonic_us, ReadWaiters::Callback use) {
+  // Alone, nobody else can have changed it.
+  if (replica_.leads_alone()) return use({});
+  replica_.confirm_read(deadline_monotonic_us, std::move(use));
+}
+
+void MetaGroup::publish() {
+  router_.set_producers_end(state_->next_producer());
+  router_.set_token_state(state_->token_state(cluster_key_));
+  router_.set_users(state_->users().table());
+  auto table = state_->table();
+  const auto before = router_.table();
+  if (before != nullptr && before->epoch() == table->epoch()) return;
+  const Epoch epoch = table->epoch();
+  router_.set_table(std::move(table));
+  epoch_waiters_.reached(epoch);
+  catalogue_changed_();
+}
+
+void MetaGroup::when_changed(EpochWaiters::Waiter waiter) {
+  if (waiter.above < router_.table()->epoch()) return waiter.callback({});
+  replica_.wake_by(waiter.deadline_monotonic_us);
+  epoch_waiters_.add(std::move(waiter));
+}
+
+std::optional<std::int64_t> MetaGroup::on_timer(const Now& now) {
+  epoch_waiters_.expire(now.monotonic_us);
+  set_missing_token(now);
+  report_standstill(now);
+  if (hello_unrecorded_ && replica_.admitting()) note_nodes_again();
+  std::optional<std::int64_t> next = sizes_.on_timer(now, [this](StreamId id) {
+    const net::StreamRoute* const stream = state_->table()->find(id);
+    const std::int64_t limit = stream == nullptr ? -1 : stream->retention_bytes;
+    return limit < 0 ? std::nullopt : std::optional(static_cast<std::uint64_t>(limit));
+  });
+  for (const auto& wanted : {members_.on_timer(now), place_if_due(now), reconcile_if_due(now),
+                             epoch_waiters_.earliest_deadline()}) {
+    if (wanted) next = std::min(next.value_or(*wanted), *wanted);
+  }
+  return next;
+}
+
+std::optional<std::int64_t> MetaGroup::reconcile_if_due(const Now& now) {
+  if (begin_at_ && *begin_at_ <= now.monotonic_us) begin();
+  if (!dirty_) return begin_at_;
+  const bool may = !replica_.alone() || replica_.admitting();
+  if (next_reconcile_ <= now.monotonic_us && !reconciling_ && may) {
+    reconcile(now.monotonic_us + kOwnDeadlineUs,
+              [](const std::expected<Done, Refusal>& /*outcome*/) {});
+  }
+  const std::int64_t next = std::max(next_reconcile_, now.monotonic_us + kReconcileSoonUs);
+  return begin_at_ ? std::min(next, *begin_at_) : next;
+}
+
+void MetaGroup::propose(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply,
+                        EntryUse use) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  const auto understood = check_understood(state_->map().nodes(), command_version_of(command));
+  if (!understood) return reply(refuse(understood.error()));
+  if (!replica_.can_wait()) return reply(refuse(Errc::kOverloaded, "too many requests wait"));
+  const storage::Room room = replica_.room(command.size(), use);
+  if (room != storage::Room::kReady) {
+    if (const auto stall = replica_.checkpoint_stall()) return reply(refuse(*stall));
+    if (room == storage::Room::kPreparing) {
+      return reply(refuse(Errc::kUnavailable, "room for the catalogue is being made; retry"));
+    }
+    return reply(refuse(replica_.room_error()));
+  }
+  const auto id = propose_entry(std::move(command));
+  if (!id) return reply(refuse(id.error()));
+  const auto waits =
+      replica_.wait_for(*id, deadline_monotonic_us, [reply = std::move(reply)](Fate fate) mutable {
+        if (fate == Fate::kApplied) return reply(Done{});
+        if (fate == Fate::kLost) {
+          return reply(refuse(Errc::kNotLeader, "the catalogue was not changed; retry"));
+        }
+        reply(refuse(Errc::kUnknownOutcome, "whether the catalogue was changed is not known"));
+      });
+  CHECK(waits.has_value());
+}
+
+void MetaGroup::ask_groups(const GroupShards& shards, const Ask& ask, Reply<Done> done) {
+  if (shards.empty()) return done(Done{});
+  auto gathered = std::make_shared<Gathered>();
+  gathered->open = shards.size();
+  gathered->done = std::move(done);
+  const auto answered = [gathered](std::expected<Done, Refusal> outcome) {
+    // A halted group must not hide that another one wants to be asked again.
+    const bool open = gathered->refusal && gathered->refusal->error.code() != Errc::kHalted;
+    if (!outcome && !open) gathered->refusal = std::move(outcome.error());
+    if (--gathered->open > 0) return;
+    if (gathered->refusal) {
+      gathered->done(std::unexpected(std::move(*gathered->refusal)));
+    } else {
+      gathered->done(Done{});
+    }
+  };
+  for (const auto& [group, settings] : shards) {
+    // Back on this lane before the count is touched.
+    const auto back = [this, answered,
+                       alive = lifetime_.flag()](std::expected<Done, Refusal> outcome) {
+      ports_.post([answered, alive, outcome = std::move(outcome)]() mutable {
+        if (*alive) answered(std::move(outcome));
+      });
+    };
+    const auto sent = router_.on_group(
+        group, [ask, settings, back](DataGroup& data_group) { ask(data_group, settings, back); });
+    if (sent) continue;
+    // Without a replica here the group is led elsewhere, and looked after there.
+    const bool elsewhere = sent.error().error.code() == Errc::kNotLeader;
+    back(elsewhere ? std::expected<Done, Refusal>(Done{}) : std::unexpected(sent.error()));
+  }
+}
+
+void MetaGroup::reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done) {
+  reconciling_ = true;
+  // What changes from here on asks for another round.
+  dirty_ = false;
+  when_current(deadline_monotonic_us,
+               [this, deadline_monotonic_us, done = std::move(done)](Result<void> current) mutable {
+                 if (current) return reconcile_now(deadline_monotonic_us, std::move(done));
+                 reconciling_ = false;
+                 reconcile_at(ports_.now().monotonic_us + kReconcileEveryUs);
+                 done(refuse(std::move(current).error()));
+               });
+}
+
+void MetaGroup::reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> done) {
+  const auto table = state_->table();
+  const auto before = std::exchange(reconciled_, table);
+  auto changed = before != nullptr ? changed_shards(*table, *before) : std::nullopt;
+  const bool all = !changed;
+  GroupShards shards = all ? all_shards(*table) : *std::move(changed);
+  // A halted group cannot be helped, and must not keep the node busy.
+  std::erase_if(shards, [this](const auto& each) {
+    const GroupSeat* const seat = router_.seat(each.first);
+    return seat == nullptr || seat->group() == nullptr;
+  });
+  ask_groups(
+      shards,
+      [deadline_monotonic_us, table, all](
+          DataGroup& group, const std::vector<ShardSettings>& wanted, Reply<Done> reply) {
+        if (led_elsewhere(group)) return reply(Done{});
+        // One that hands its leadership over refuses too, and is asked again: it may keep it, and
+        // then nobody begins to lead.
+        if (!all) return group.open_shards(wanted, deadline_monotonic_us, std::move(reply));
+        group.reconcile(wanted, *table, deadline_monotonic_us, std::move(reply));
+      },
+      [this, epoch = table->epoch(),
+       done = std::move(done)](const std::expected<Done, Refusal>& outcome) mutable {
+        reconciling_ = false;
+        const std::int64_t again = ports_.now().monotonic_us + kReconcileEveryUs;
+        // A group that was halted meanwhile is not asked again.
+        if (!outcome && outcome.error().error.code() != Errc::kHalted) reconcile_at(again);
+        if (state_->table()->epoch() != epoch) reconcile_changes_at(again);
+        done(outcome);
+      });
+}
+
+void MetaGroup::create_stream(const CreateStreamRequest& request,
+                              Reply<CreateStreamOutcome> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  const CreateStreamCommand command{
+      .name = request.name,
+      .shards = request.shards.value_or(defaults_.shards),
+      .retention_ms = request.retention_ms.value_or(defaults_.retention_ms),
+      .retention_bytes = request.retention_bytes.value_or(defaults_.retention_bytes),
+      .pick = pick_id(),
+      .config = request.config,
+      .creator = request.creator};
+  const bool exists = state_->table()->find(command.name) != nullptr;
+  // Names that older versions allowed stay valid.
+  if (const auto valid = check_new_stream_name(command.name);
+      !valid && !exists && !request.internal) {
+    return reply(refuse(valid.error()));
+  }
+  if (const auto valid = check_shard_count(command.shards); !valid) {
+    return reply(refuse(valid.error()));
+  }
+  if (const auto valid = requested_settings(request, command.shards); !valid) {
+    return reply(refuse(valid.error()));
+  }
+  if (exists) {
+    return when_current(request.deadline_monotonic_us,
+                        [this, request, reply = std::move(reply)](Result<void> current) mutable {
+                          if (!current) return reply(refuse(std::move(current).error()));
+                          created(request, true, std::move(reply));
+                        });
+  }
+  propose(encode_create_stream(command), request.deadline_monotonic_us,
+          [this, request,
+           reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+            if (!outcome) return reply(std::unexpected(outcome.error()));
+            const MetaOutcome& became = state_->last_outcome();
+            if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
+            created(request, std::get<StreamCreated>(became).existed, std::move(reply));
+          });
+}
+
+void MetaGroup::created(const CreateStreamRequest& request, bool existed,
+                        Reply<CreateStreamOutcome> reply) {
+  const auto table = state_->table();
+  const net::StreamRoute* stream = table->find(request.name);
+  if (stream == nullptr) {
+    return reply(refuse(Errc::kUnavailable, "the stream was deleted meanwhile; retry"));
+  }
+  const auto wanted = requested_settings(request, stream->shards.size());
+  if (!wanted) return reply(refuse(wanted.error()));
+  const auto same = check_same_settings(*stream, *wanted);
+  if (!same) return reply(refuse(same.error()));
+  settle_shards(*stream, request.deadline_monotonic_us,
+                [outcome = CreateStreamOutcome{.stream = *stream, .existed = existed},
+                 reply = std::move(reply)](const std::expected<Done, Refusal>& settled) mutable {
+                  if (!settled)
+                    return reply(unsettled(settled.error(), outcome.stream.name,
+                                           "made, but not all its shards are open"));
+                  reply(std::move(outcome));
+                });
+}
+
+void MetaGroup::settle_shards(const net::StreamRoute& stream, std::int64_t deadline_monotonic_us,
+                              Reply<Done> reply) {
+  GroupShards shards;
+  add_shards(stream, shards);
+  ask_groups(
+      shards,
+      [deadline_monotonic_us](DataGroup& group, const std::vector<ShardSettings>& wanted,
+                              Reply<Done> done) {
+        group.open_shards(wanted, deadline_monotonic_us, led_elsewhere_is_fine(std::move(done)));
+      },
+      [this, reply = std::move(reply)](std::expected<Done, Refusal> settled) mutable {
+        if (!settled) reconcile_at(ports_.now().monotonic_us + kReconcileEveryUs);
+        reply(std::move(settled));
+      });
+}
+
+void MetaGroup::change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  // On a full disk this is how space comes back.
+  propose(
+      encode_change_stream({.name = request.name,
+                            .retention_ms = request.retention_ms,
+                            .retention_bytes = request.retention_bytes,
+                            .config = request.config}),
+      request.deadline_monotonic_us,
+      [this, deadline = request.deadline_monotonic_us,
+       reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+        if (!outcome) return reply(std::unexpected(outcome.error()));
+        const MetaOutcome& became = state_->last_outcome();
+        if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
+        const net::StreamRoute stream = *state_->table()->find(std::get<StreamChanged>(became).id);
+        settle_shards(stream, deadline,
+                      [stream, reply = std::move(reply)](
+                          const std::expected<Done, Refusal>& settled) mutable {
+                        if (!settled)
+                          return reply(unsettled(settled.error(), stream.name,
+                                                 "changed, but not all its shards"));
+                        reply(stream);
+                      });
+      },
+      EntryUse::kGivesSpaceBack);
+}
+
+void MetaGroup::delete_stream(const std::string& name, std::int64_t deadline_monotonic_us,
+                              Reply<StreamId> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  propose(
+      encode_delete_stream(name), deadline_monotonic_us,
+      [this, deadline_monotonic_us,
+       reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+        if (!outcome) return reply(std::unexpected(outcome.error()));
+        const MetaOutcome& became = state_->last_outcome();
+        if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
+        const StreamId id = std::get<StreamDeleted>(became).id;
+        reconcile(deadline_monotonic_us,
+                  [this, id, reply = std::move(reply)](
+                      const std::expected<Done, Refusal>& /*dropped*/) mutable {
+                    // Shards whose opening was in flight are found by the next round.
+                    reconcile_at(ports_.now().monotonic_us + kReconcileEveryUs);
+                    reply(id);
+                  });
+      },
+      EntryUse::kGivesSpaceBack);
+}
+
+void MetaGroup::receive(net::PeerMessage message) {
+  const bool ours = message.incarnation == replica_.incarnation();
+  if (const auto* const report = std::get_if<net::SizeReport>(&message.body)) {
+    if (ours) sizes_.receive(*report);
+  } else if (const auto* const cuts = std::get_if<net::SizeCuts>(&message.body)) {
+    if (ours) sizes_.receive(*cuts);
+  } else if (const auto* const use = std::get_if<net::KeyUse>(&message.body)) {
+    if (ours) note_key_use(use->user, use->number);
+  } else if (const auto* const stalled = std::get_if<net::StalledLearner>(&message.body)) {
+    if (ours && replica_.admitting()) note_stalled(stalled->group, stalled->node);
+  } else {
+    Group::receive(std::move(message));
+  }
+}
+
+bool MetaGroup::answers(const ReplicaId& node) const {
+  if (node == replica_.core().self()) return true;
+  const std::vector<raft::PeerStatus> peers = replica_.core().peers();
+  const auto peer = std::ranges::find(peers, node, &raft::PeerStatus::replica);
+  return peer != peers.end() && peer->recently_active;
+}
+
+void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  const auto table = state_->table();
+  const auto new_enough = check_newcomer(table->nodes(), request.command_version);
+  if (!new_enough) return reply(refuse(new_enough.error()));
+  std::optional<NodeId> replaces;
+  for (const net::NodeRoute& node : table->nodes()) {
+    const bool same_place = !request.address.empty() && node.address == request.address;
+    if (!same_place || node.replica.incarnation == request.incarnation) continue;
+    if (answers(node.replica)) {
+      return reply(
+          refuse(Errc::kUnavailable, fmt::format("node {} at {} was heard of a moment ago; retry",
+                                                 node.replica.node.value(), node.address)));
+    }
+    replaces = node.replica.node;
+  }
+  propose(encode_add_node(request.incarnation, replaces), request.deadline_monotonic_us,
+          [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+            if (!outcome) return reply(std::unexpected(outcome.error()));
+            const MetaOutcome& became = state_->last_outcome();
+            if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
+            JoinOutcome joined{.cluster = identity_.cluster,
+                               .node = std::get<NodeAdded>(became).id,
+                               .first_members = identity_.members};
+            // The identity of a node that began a cluster alone names nobody.
+            if (joined.first_members.empty()) joined.first_members = {replica_.core().self()};
+            reply(std::move(joined));
+          });
+}
+
+std::string MetaGroup::removal_advice(const net::NodeRoute& node) const {
+  const std::uint32_t id = node.replica.node.value();
+  if (state_->map().nodes().size() == 1)
+    return fmt::format("node {} is the only node of the cluster", id);
+  const std::vector<ReplicaId>& voters = replica_.core().membership().voters;
+  const auto others = std::ranges::count_if(
+      voters, [&](const ReplicaId& voter) { return voter != node.replica && answers(voter); });
+  if (2 * static_cast<std::size_t>(others) > voters.size()) {
+    return fmt::format("node {} at {} answers; stop it first", id, node.address);
+  }
+  return fmt::format(
+      "node {} at {} answers, and the cluster has no quorum without it; {}, then stop it", id,
+      node.address,
+      placer_.can_spare(node.replica.node) ? fmt::format("run 'logctl node drain {}'", id)
+                                           : "start or replace the nodes that do not answer");
+}
+
+void MetaGroup::report_standstill(const Now& now) {
+  constexpr std::int64_t kLeaderlessUs = 10'000'000;
+  const ClusterMap& map = state_->map();
+  const ReplicaId self = replica_.core().self();
+  // A node that joins finds its id unassigned until it has applied its own entry.
+  const bool removed =
+      self.node < map.next_node() && !map.nodes().empty() &&
+      std::ranges::none_of(
+          map.nodes(),
+          [&self](const net::NodeRoute& node) { return node.replica.node == self.node; });
+  if (removed && !std::exchange(told_removed_, true)) {
+    ports_.report(Severity::kWarn,
+                  "this node was removed from the cluster; stop it, or start it with an empty data "
+                  "directory and --join");
+  }
+  if (replica_.core().leader() || replica_.halted()) {
+    leaderless_since_.reset();
+    if (std::exchange(told_leaderless_, false) && !replica_.halted())
+      ports_.report(Severity::kInfo, "group 0 has a leader again");
+    return;
+  }
+  if (!leaderless_since_) leaderless_since_ = now.monotonic_us;
+  if (now.monotonic_us - *leaderless_since_ < kLeaderlessUs ||
+      std::exchange(told_leaderless_, true))
+    return;
+  ports_.report(Severity::kWarn, fmt::format("{}. 'logctl cluster status' shows which nodes "
+                                             "answer, and whether this one is still a member",
+                                             replica_.refusal().message()));
+}
+
+void MetaGroup::note_stalled(GroupId group, NodeId node) {
+  if (replica_.admitting()) return placer_.note_stalled(group, node);
+  const auto leader = replica_.core().leader();
+  if (!leader || *leader == replica_.core().self()) return;
+  ports_.send({.group = kMetaGroup,
+               .incarnation = replica_.incarnation(),
+               .body = net::StalledLearner{
+                   .from = replica_.core().self(), .to = *leader, .group = group, .node = node}});
+}
+
+void MetaGroup::remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  const auto table = state_->table();
+  for (const net::NodeRoute& each : table->nodes()) {
+    if (each.replica.node != node || !answers(each.replica)) continue;
+    return reply(refuse(Errc::kInvalidArgument, removal_advice(each)));
+  }
+  propose(encode_remove_node(node), deadline_monotonic_us,
+          [this, reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
+            if (outcome) {
+              const auto* error = std::get_if<Error>(&state_->last_outcome());
+              if (error != nullptr) return reply(refuse(*error));
+            }
+            reply(std::move(outcome));
+          });
+}
+
+std::optional<std::int64_t> MetaGroup::place_if_due(const Now& now) {
+  if (!replica_.admitting() || !placer_.active()) return std::nullopt;
+  if (now.monotonic_us < next_place_) return next_place_;
+  next_place_ = now.monotonic_us + Placer::kTickUs;
+  if (placing_) return next_place_;
+  std::vector<GroupReplicas> places = placer_.next(now);
+  if (places.empty()) return next_place_;
+  if (places.size() > kPlacesAtOnceMax) places.resize(kPlacesAtOnceMax);
+  for (const GroupReplicas& place : places) {
+    if (!place.stalled) continue;
+    ports_.report(Severity::kWarn, fmt::format("group {}: node {} does not answer, so the replica "
+                                               "that it was to receive goes to another node",
+                                               place.group.value(), place.stalled->value()));
+  }
+  placing_ = true;
+  propose(encode_set_replicas(places), now.monotonic_us + kOwnDeadlineUs,
+          [this](const std::expected<Done, Refusal>& /*outcome*/) { placing_ = false; });
+  return next_place_;
+}
+
+void MetaGroup::drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  const auto known = std::ranges::any_of(
+      state_->map().nodes(), [&](const auto& node) { return node.replica.node == request.node; });
+  if (!known) {
+    return reply(
+        refuse(Errc::kNotFound, fmt::format("the cluster has no node {}", request.node.value())));
+  }
+  if (request.draining && !placer_.can_spare(request.node)) {
+    return reply(refuse(Errc::kInvalidArgument,
+                        fmt::format("node {0} cannot be drained: its replicas need three other "
+                                    "nodes that are not drained. Start another node first, with "
+                                    "'logd --join HOST:PORT'; to shrink a cluster of three, stop "
+                                    "the node and run 'logctl node remove {0}'",
+                                    request.node.value())));
+  }
+  std::vector<ReplicaMove> moves;
+  if (request.draining) moves = placer_.moves_without(request.node);
+  if (request.dry_run) return reply(std::move(moves));
+  propose(encode_set_draining(request.node, request.draining), request.deadline_monotonic_us,
+          [this, moves = std::move(moves),
+           reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+            if (!outcome) return reply(std::unexpected(outcome.error()));
+            const auto* error = std::get_if<Error>(&state_->last_outcome());
+            if (error != nullptr) return reply(refuse(*error));
+            reply(std::move(moves));
+          });
+}
+
+void MetaGroup::add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
+                           Reply<std::uint32_t> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  if (count == 0 || count > kPlacesAtOnceMax) {
+    return reply(refuse(Errc::kInvalidArgument,
+                        fmt::format("between 1 and {} groups can be added at once, not {}",
+                                    kPlacesAtOnceMax, count)));
+  }
+  propose(encode_add_groups(placer_.places_of_new(count)), deadline_monotonic_us,
+          [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+            if (!outcome) return reply(std::unexpected(outcome.error()));
+            const auto* error = std::get_if<Error>(&state_->last_outcome());
+            if (error != nullptr) return reply(refuse(*error));
+            reply(static_cast<std::uint32_t>(state_->data_groups().size()));
+          });
+}
+
+void MetaGroup::note_node(const net::NodeRoute& heard) {
+  const auto table = state_->table();
+  const auto known = std::ranges::find(table->nodes(), heard.replica, &net::NodeRoute::replica);
+  if (known == table->nodes().end()) {
+    // After a start, nodes say hello before this one has read the catalogue.
+    const bool may_be_member = !replica_.admitting() && heard_.size() < ClusterMap::kNodesMax;
+    if (may_be_member) heard_.insert_or_assign(heard.replica.node, heard);
+    return;
+  }
+  if (heard.start < known->start) return;
+  // The cluster may have been upgraded since the node joined. Its hello was refused, or will be.
+  if (known->address.empty() && !check_newcomer(table->nodes(), heard.command_version)) return;
+  heard_.insert_or_assign(heard.replica.node, heard);
+  net::NodeRoute now = heard;
+  now.draining = known->draining;
+  if (*known == now || !replica_.admitting()) return;
+  propose(encode_set_address(heard), ports_.now().monotonic_us + kOwnDeadlineUs,
+          [this](const std::expected<Done, Refusal>& outcome) {
+            if (!outcome) hello_unrecorded_ = true;
+          });
+}
+
+void MetaGroup::note_nodes_again() {
+  hello_unrecorded_ = false;
+  for (const auto& [node, heard] : std::exchange(heard_, {})) note_node(heard);
+}
+
+bool MetaGroup::misses_token() const {
+  return state_->cluster() && !cluster_key_.empty() &&
+         state_->token_state(cluster_key_) == TokenState::kNew;
+}
+
+void MetaGroup::set_missing_token(const Now& now) {
+  if (!misses_token() || setting_token_ || !replica_.admitting()) return;
+  setting_token_ = true;
+  propose(encode_set_token(cluster_key_), now.monotonic_us + kOwnDeadlineUs,
+          [this](const std::expected<Done, Refusal>& /*outcome*/) { setting_token_ = false; });
+}
+
+// The ids that group 0 gives out (declared in meta_group.h).
+
+std::uint64_t MetaGroup::pick_id() const {
+  const Now now = ports_.now();
+  const auto wall = static_cast<std::uint64_t>(now.wall_us);
+  const auto monotonic = static_cast<std::uint64_t>(now.monotonic_us);
+  return Random(wall ^ std::rotl(monotonic, 32), "pick an id").next();
+}
+
+void MetaGroup::new_producer(std::int64_t deadline_monotonic_us, Reply<ProducerId> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
+  if (producers_waiting_.size() >= kProducersWaitingMax) {
+    return reply(refuse(Errc::kOverloaded, "too many producers wait for an id; retry"));
+  }
+  producers_waiting_.push_back(std::move(reply));
+  serve_producers();
+  allocate_producers(deadline_monotonic_us);
+}
+
+void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
+  if (producers_waiting_.empty() || allocating_) return;
+  allocating_ = true;
+  propose(encode_allocate_producers(buggify(Buggify::kServerProducerBlock) ? 1 : kProducerBlock),
+          deadline_monotonic_us, [this](const std::expected<Done, Refusal>& outcome) {
+            allocating_ = false;
+            if (outcome) {
+              const auto* block = std::get_if<ProducersAllocated>(&state_->last_outcome());
+              CHECK(block != nullptr);
+              producers_left_ = block->count;
+              next_producer_ = block->first;
+              serve_producers();
+              // More may wait than a block holds.
+              return allocate_producers(ports_.now().monotonic_us + kOwnDeadlineUs);
+            }
+            if (mutant(Mutant::kProducersWaitForEver)) return;
+            for (auto& waiting : std::exchange(producers_waiting_, {})) {
+              waiting(std::unexpected(outcome.error()));
+            }
+          });
+}
+
+void MetaGroup::serve_producers() {
+  // Another leader has taken a block since: shards that have forgotten ids of that one would refuse
+  // what is left of this one, for they know only how far they have forgotten.
+  if (next_producer_.value() + producers_left_ * kIdsPerProducer !=
+      state_->next_producer().value()) {
+    producers_left_ = 0;
+  }
+  while (producers_left_ > 0 && !producers_waiting_.empty()) {
+    --producers_left_;
+    const auto pick = static_cast<std::int64_t>(pick_id() % kIdsPerProducer);
+    const ProducerId id(next_producer_.value() + pick);
+    next_producer_ = ProducerId(next_producer_.value() + kIdsPerProducer);
+    Reply<ProducerId> waiting = std::move(producers_waiting_.front());
+    producers_waiting_.pop_front();
+    waiting(id);
+  }
+}
+
+void MetaGroup::change_users(Payload command, std::int64_t deadline_monotonic_us,
+                             Reply<Router::UsersPtr> reply) {
+  // A full disk must not keep administrators from taking rights away.
+  propose(
+      std::move(command), deadline_monotonic_us,
+      [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
+        if (!outcome) return reply(std::unexpected(outcome.error()));
+        const auto* error = std::get_if<Error>(&state_->last_outcome());
+        if (error != nullptr) return reply(refuse(*error));
+        reply(state_->users().table());
+      },
+      EntryUse::kGivesSpaceBack);
+}
+
+void MetaGroup::change_moves(Payload command, std::int64_t deadline_monotonic_us,
+                             Reply<Done> reply) {
+  // Shards can leave a full disk.
+  propose(
+      std::move(command), deadline_monotonic_us,
+      [this, known = state_->table()->epoch(),
+       reply = std::move(reply)](std::expected<Done, Refusal> outcome) mutable {
+        if (!outcome) return reply(std::move(outcome));
+        const auto* error = std::get_if<Error>(&state_->last_outcome());
+        if (error != nullptr) return reply(refuse(*error));
+        if (state_->table()->epoch() != known) reconcile_soon();
+        reply(Done{});
+      },
+      EntryUse::kGivesSpaceBack);
+}
+
+void MetaGroup::note_key_use(const std::string& user, std::uint32_t number) {
+  const auto users = state_->users().table();
+  const auto found = users->find(user);
+  if (found == users->end()) return;
+  const auto key = std::ranges::find(found->second.keys, number, &UserKey::number);
+  const Now now = ports_.now();
+  // The node that sent this may be behind, or its clock may be ahead.
+  if (key == found->second.keys.end() || now.wall_us - key->used < kKeyUseStepUs) return;
+  if (replica_.admitting()) {
+    return propose(encode_note_key_use(user, number), now.monotonic_us + kOwnDeadlineUs,
+                   [](const std::expected<Done, Refusal>& /*outcome*/) {});
+  }
+  const auto leader = replica_.core().leader();
+  if (!leader || *leader == replica_.core().self()) return;
+  ports_.send({.group = kMetaGroup,
+               .incarnation = replica_.incarnation(),
+               .body = net::KeyUse{
+                   .from = replica_.core().self(), .to = *leader, .user = user, .number = number}});
+}
+
+OpenWork MetaGroup::open_work() const {
+  OpenWork work = replica_.open_work();
+  work.producers_waiting = producers_waiting_.size();
+  return work;
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,305 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/env.h"
+#include "server/base/pending_counts.h"
+#include "server/base/waiters.h"
+#include "server/group/group.h"
+#include "server/group/membership_reconciler.h"
+#include "server/group/meta/replica_allocator.h"
+#include "server/group/meta/size_reporter.h"
+#include "server/group/requests.h"
+#include "server/group/router.h"
+#include "server/group/stream_sizes.h"
+#include "server/replica/replica.h"
+#include "server/state/meta/meta_state.h"
+#include "server/state/meta/move_table.h"
+#include "server/state/meta/stream_config.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+
+// The settings of a new stream that the request does not give.
+struct MetaDefaults {
+  std::uint32_t shards = 4;
+  std::int64_t retention_ms = -1;
+  std::int64_t retention_bytes = -1;
+};
+
+struct CreateStreamRequest {
+  std::string name;
+  std::optional<std::uint32_t> shards;
+  std::optional<std::int64_t> retention_ms;
+  std::optional<std::int64_t> retention_bytes;
+  std::int64_t deadline_monotonic_us = 0;
+  // The node makes it for itself, so it may have a reserved name.
+  bool internal = false;
+  // Topic settings. They take precedence over the retention above.
+  ConfigChanges config{};
+  // As in net::StreamRoute.
+  std::string creator{};
+};
+
+// Absent settings stay unchanged.
+struct ChangeStreamRequest {
+  std::string name;
+  std::optional<std::int64_t> retention_ms;
+  std::optional<std::int64_t> retention_bytes;
+  std::int64_t deadline_monotonic_us = 0;
+  ConfigChanges config{};
+};
+
+struct CreateStreamOutcome {
+  net::StreamRoute stream;
+  bool existed = false;
+};
+
+struct DrainNodeRequest {
+  NodeId node;
+  // False: the node may get replicas again.
+  bool draining = true;
+  // Changes nothing. The reply lists the replicas that would move.
+  bool dry_run = false;
+  std::int64_t deadline_monotonic_us = 0;
+};
+
+struct AddNodeRequest {
+  NodeIncarnation incarnation;
+  // host:port, if known.
+  std::string address;
+  // See net::kCommandVersion.
+  std::uint32_t command_version = 0;
+  std::int64_t deadline_monotonic_us = 0;
+};
+
+// The facts that a new node needs to create its data directory.
+struct JoinOutcome {
+  storage::ClusterId cluster;
+  NodeId node;
+  // The voters with which every group began.
+  std::vector<ReplicaId> first_members;
+};
+
+// Group 0: the catalogue of streams, the placement of their shards, blocks of producer ids, and the
+// users.
+//
+// Owned by the group's seat. Stays on one lane, where every method is called. A change is proposed
+// as a command and decided when the command is applied. The reply shows the catalogue right after
+// that. After each change the router gets the new routing table.
+//
+// The meta group starts after the data groups have settled. Without other members, it has settled
+// when the cluster is initialised and the data groups have been reconciled once.
+//
+// A stream is created in two steps: the command here, then its shards in their groups. Then the
+// reply is sent. A crash or a full disk may prevent the second step, so the data groups are
+// reconciled: each gets the full list of its shards, opens missing ones and drops those of deleted
+// streams. This happens at every start, and every kReconcileEveryUs while something is known to be
+// missing. It is idempotent. Halted groups are left alone. If streams were only created or changed
+// since the last round, a round covers only these.
+//
+// With several nodes, each node reconciles the data groups that it leads, so group 0 need not know
+// their leaders. The node uses its own copy of the catalogue, after a read index has confirmed that
+// it is current. The reply to a create request may come before shards on other leaders are open;
+// until then requests for them get kUnavailable.
+class MetaGroup final : public Group {
+ public:
+  static constexpr std::int64_t kReconcileEveryUs = 1'000'000;
+  // Catalogue changes within this time are reconciled together.
+  static constexpr std::int64_t kReconcileSoonUs = 20'000;
+  static constexpr std::int64_t kBeginRetryUs = 1'000'000;
+  // Group 0 reserves ids for this many producers at once. Ids left at a restart are never used.
+  static constexpr std::uint32_t kProducerBlock = 1000;
+  // Limit for clients that wait until ids are reserved.
+  static constexpr std::size_t kProducersWaitingMax = 10'000;
+
+  struct Parts {
+    ReplicaParts replica;
+    AppliedMark applied;
+    std::unique_ptr<MetaState> state;
+    storage::NodeIdentity identity;
+    // The data groups in the data directory, for the first command of a cluster.
+    std::vector<GroupId> data_groups;
+    MetaDefaults defaults;
+    // See Placer.
+    std::int64_t replace_after_us = 0;
+    // See GroupHostParts.
+    std::string cluster_key;
+    // The sizes of the shards on this node.
+    StreamSizes& sizes;
+    // Called on the lane when the replica was halted because its log cannot be read.
+    std::function<void()> damaged = [] {};
+    // Called on the lane after a start, and when the routing table was replaced.
+    std::function<void()> catalogue_changed = [] {};
+  };
+  // `router` must outlive the group.
+  MetaGroup(Parts parts, Ports& ports, Router& router);
+
+  void stop(Task done) override;
+
+  void receive(net::PeerMessage message) override;
+
+  // Initialises the cluster if that was never done, then reconciles the data groups.
+  void begin();
+  void start(Task settled) override;
+  // Reconciles soon, for example because this node begins to lead a data group.
+  void reconcile_soon();
+
+  // kInvalidArgument if the name is invalid, kAlreadyExists if a stream of that name differs.
+  void create_stream(const CreateStreamRequest& request, Reply<CreateStreamOutcome> reply);
+  // Replies when the stream's shards have the new settings, too. kNotFound, kInvalidArgument.
+  void change_stream(const ChangeStreamRequest& request, Reply<net::StreamRoute> reply);
+  // Replies with the id of the deleted stream. kNotFound.
+  void delete_stream(const std::string& name, std::int64_t deadline_monotonic_us,
+                     Reply<StreamId> reply);
+  // Adds a node without data to the cluster. The same incarnation gets the same id again. If a
+  // member with the same address does not answer, the new node replaces it. Groups use the node
+  // once its address is known. kUnsupported if it runs an older version than all members.
+  void add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply);
+  // Removes a node that does not answer. Its replicas stay members until others replace them.
+  void remove_node(NodeId node, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  // Moves the replicas of a node to other nodes. Replies with the moves. kInvalidArgument unless
+  // three other nodes remain, or exactly one: then the cluster shrinks to that node.
+  void drain_node(const DrainNodeRequest& request, Reply<std::vector<ReplicaMove>> reply);
+  // A group that this node leads waits for a learner on `node` that does not reply. Passes that on
+  // to the leader of group 0, which places the replica elsewhere.
+  void note_stalled(GroupId group, NodeId node);
+  // Adds data groups. Replies with the new number of data groups.
+  void add_groups(std::uint32_t count, std::int64_t deadline_monotonic_us,
+                  Reply<std::uint32_t> reply);
+  // Handles the hello of a node. If it is a member and the catalogue differs, the leader updates
+  // the catalogue, and tries again until that succeeds.
+  void note_node(const net::NodeRoute& heard);
+  // Carries out a command of server/state/meta/user_table.h, and replies with the users right after
+  // it. The errors are those of UserBook::apply().
+  void change_users(Payload command, std::int64_t deadline_monotonic_us,
+                    Reply<Router::UsersPtr> reply);
+  // Carries out a command of server/state/meta/move_table.h. The errors are those of
+  // MoveBook::apply().
+  void change_moves(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply);
+  [[nodiscard]] const MoveBook& moves() const { return state_->moves(); }
+  // Decides where replicas lie; the balancer tells it about the disks.
+  [[nodiscard]] Placer& placer() { return placer_; }
+  // Records the hour in which a key was used, unless that is known. Other nodes tell the leader.
+  void note_key_use(const std::string& user, std::uint32_t number);
+  // Replies with an id that no producer ever had, not even in a history that was rolled back.
+  void new_producer(std::int64_t deadline_monotonic_us, Reply<ProducerId> reply);
+
+  // Calls `use` when the catalogue on this node and the router's table contain everything that was
+  // committed on any node before the call. If that cannot be confirmed, calls it with the error.
+  void when_current(std::int64_t deadline_monotonic_us, ReadWaiters::Callback use);
+
+  // Calls the waiter back as soon as the router's table is newer than the one its client knows.
+  void when_changed(EpochWaiters::Waiter waiter);
+
+  [[nodiscard]] OpenWork open_work() const override;
+
+ private:
+  // Deadline for the node's own requests, for which no client waits.
+  static constexpr std::int64_t kOwnDeadlineUs = 10'000'000;
+
+  void on_admitting() override;
+  void on_leadership_lost() override;
+  void on_applied(const Entry& entry) override;
+  void on_restored() override;
+  std::optional<std::int64_t> on_timer(const Now& now) override;
+  [[nodiscard]] std::optional<std::int64_t> reconcile_if_due(const Now& now);
+  // Leader only. Moves replicas that should be on other nodes.
+  [[nodiscard]] std::optional<std::int64_t> place_if_due(const Now& now);
+
+  // Handles the last hellos again, and forgets those of nodes that are not members.
+  void note_nodes_again();
+  // True if this node runs with a token that group 0 has not recorded: the first one, or a new one.
+  [[nodiscard]] bool misses_token() const;
+  // Tries again until all members understand the command.
+  void set_missing_token(const Now& now);
+  // Proposes a command and replies when it is applied. kUnsupported if a member does not understand
+  // the command, because its replica would halt.
+  void propose(Payload command, std::int64_t deadline_monotonic_us, Reply<Done> reply,
+               EntryUse use = EntryUse::kTakesSpace);
+  void publish();
+  // This leader has heard from the node within the last election timeout.
+  [[nodiscard]] bool answers(const ReplicaId& node) const;
+  // Why a node that answers cannot be removed, and what to do first.
+  [[nodiscard]] std::string removal_advice(const net::NodeRoute& node) const;
+  // Logs once why this node cannot serve: group 0 has no leader, or the node was removed.
+  void report_standstill(const Now& now);
+  // Sends every data group the list of its shards. Calls `done` when all have replied. Groups that
+  // another node leads are reconciled there.
+  void reconcile(std::int64_t deadline_monotonic_us, Reply<Done> done);
+  // The same, after the catalogue on this node was confirmed to be current.
+  void reconcile_now(std::int64_t deadline_monotonic_us, Reply<Done> done);
+  // Schedules a round over all streams, or over those that have changed since the last round.
+  void reconcile_at(std::int64_t monotonic_us);
+  void reconcile_changes_at(std::int64_t monotonic_us);
+  // Asks several groups and replies once, with a refusal if there was one.
+  using Ask = std::function<void(DataGroup&, const std::vector<ShardSettings>&, Reply<Done>)>;
+  void ask_groups(const std::map<GroupId, std::vector<ShardSettings>>& shards, const Ask& ask,
+                  Reply<Done> done);
+  void created(const CreateStreamRequest& request, bool existed, Reply<CreateStreamOutcome> reply);
+  // Opens the stream's missing shards and gives all its shards its settings.
+  void settle_shards(const net::StreamRoute& stream, std::int64_t deadline_monotonic_us,
+                     Reply<Done> reply);
+  // Returns a random number that chooses among reserved ids. Two histories of one data directory
+  // get different ones, because the clocks have moved on, if only by microseconds.
+  [[nodiscard]] std::uint64_t pick_id() const;
+  void serve_producers();
+  void allocate_producers(std::int64_t deadline_monotonic_us);
+
+  Router& router_;
+  // Owned by the base class.
+  MetaState* const state_;
+  MemberKeeper members_;
+  Placer placer_;
+  SizeKeeper sizes_;
+  std::int64_t next_place_ = 0;
+  bool placing_ = false;
+  // Since when this replica knows no leader (monotonic time), and what was logged.
+  std::optional<std::int64_t> leaderless_since_;
+  bool told_leaderless_ = false;
+  bool told_removed_ = false;
+  EpochWaiters epoch_waiters_;
+  storage::NodeIdentity identity_;
+  std::vector<GroupId> data_groups_;
+  MetaDefaults defaults_;
+  const std::string cluster_key_;
+  bool setting_token_ = false;
+  // The last hello of each node. A new leader of group 0 records them in the catalogue.
+  std::map<NodeId, net::NodeRoute> heard_;
+  // The catalogue could not be updated after a hello.
+  bool hello_unrecorded_ = false;
+  const std::function<void()> catalogue_changed_;
+  // Data groups may differ from the catalogue.
+  bool dirty_ = true;
+  // The catalogue of the last round. Null: the next round covers all streams.
+  Router::TablePtr reconciled_;
+  bool reconciling_ = false;
+  std::int64_t next_reconcile_ = 0;
+  // Leader only: when begin() is tried again.
+  std::optional<std::int64_t> begin_at_;
+  bool begin_failed_ = false;
+  // Ids from this one on are reserved for `producers_left_` producers.
+  ProducerId next_producer_{0};
+  std::uint32_t producers_left_ = 0;
+  bool allocating_ = false;
+  std::deque<Reply<ProducerId>> producers_waiting_;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,202 @@
+#include "server/group/meta/replica_allocator.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "server/base/env.h"
+#include "server/replica/replica.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/placement.h"
+
+namespace lignum::server {
+
+namespace {
+
+bool contains(const std::vector<NodeId>& nodes, NodeId node) {
+  return std::ranges::find(nodes, node) != nodes.end();
+}
+
+}  // namespace
+
+std::vector<GroupReplicas> Placer::places() const {
+  std::vector<GroupReplicas> places;
+  for (const auto& [group, route] : map_.groups()) {
+    places.push_back({.group = group, .nodes = {}});
+    for (const ReplicaId& replica : route.replicas) places.back().nodes.push_back(replica.node);
+    if (disks_ && disks_->group_bytes.contains(group)) {
+      places.back().bytes = disks_->group_bytes.at(group);
+    }
+  }
+  return places;
+}
+
+bool Placer::active() const {
+  if (map_.nodes().size() == 1) {
+    const net::NodeRoute& only = map_.nodes().front();
+    return !only.address.empty() && std::ranges::any_of(map_.groups(), [&only](const auto& group) {
+      const std::vector<ReplicaId>& replicas = group.second.replicas;
+      return replicas.size() != 1 || replicas.front().node != only.replica.node;
+    });
+  }
+  return !map_.nodes().empty() && std::ranges::none_of(map_.nodes(), [this](const auto& node) {
+    return node.address.empty() && replicas_on(node.replica.node) > 0;
+  });
+}
+
+std::optional<NodeId> Placer::last_node(std::optional<NodeId> without) const {
+  std::optional<NodeId> last;
+  for (const net::NodeRoute& node : map_.nodes()) {
+    if (node.draining || node.replica.node == without) continue;
+    if (last || node.address.empty()) return std::nullopt;
+    last = node.replica.node;
+  }
+  return last;
+}
+
+std::size_t Placer::replicas_on(NodeId node) const {
+  return static_cast<std::size_t>(std::ranges::count_if(map_.groups(), [node](const auto& group) {
+    const std::vector<ReplicaId>& replicas = group.second.replicas;
+    return std::ranges::find(replicas, node, &ReplicaId::node) != replicas.end();
+  }));
+}
+
+bool Placer::can_spare(NodeId node) const {
+  if (last_node(node)) return true;
+  const std::vector<PlacementNode> left = nodes({node});
+  return std::ranges::count(left, false, &PlacementNode::leaving) >=
+         std::ptrdiff_t{kReplicasPerGroup};
+}
+
+std::vector<PlacementNode> Placer::nodes(const std::vector<NodeId>& lost) const {
+  std::set<NodeId> silent;
+  for (const raft::PeerStatus& peer : replica_.core().peers()) {
+    if (!peer.recently_active) silent.insert(peer.replica.node);
+  }
+  std::vector<PlacementNode> nodes;
+  for (const net::NodeRoute& node : map_.nodes()) {
+    const NodeId id = node.replica.node;
+    // It has joined, and never said hello.
+    if (node.address.empty() && replicas_on(id) == 0) continue;
+    nodes.push_back({.node = id,
+                     .zone = node.zone,
+                     .leaving = node.draining || contains(lost, id),
+                     .silent = silent.contains(id)});
+    if (!disks_ || !disks_->nodes.contains(id)) continue;
+    nodes.back().disk_bytes = disks_->nodes.at(id).disk_bytes;
+    nodes.back().other_bytes = disks_->nodes.at(id).other_bytes;
+  }
+  return nodes;
+}
+
+std::vector<NodeId> Placer::lost_nodes(const Now& now) {
+  std::vector<NodeId> lost;
+  std::map<NodeId, std::int64_t> silent;
+  for (const raft::PeerStatus& peer : replica_.core().peers()) {
+    const NodeId node = peer.replica.node;
+    if (peer.recently_active) continue;
+    // Some have left the cluster, and their successors in group 0 are not there yet.
+    const auto& members = map_.nodes();
+    if (std::ranges::find(members, peer.replica, &net::NodeRoute::replica) == members.end())
+      continue;
+    if (replicas_on(node) == 0) {
+      lost.push_back(node);
+      continue;
+    }
+    const auto before = silent_since_.find(node);
+    silent.emplace(node, before == silent_since_.end() ? now.monotonic_us : before->second);
+  }
+  silent_since_ = std::move(silent);
+  if (silent_since_.size() != 1) return lost;
+  const auto& [node, since] = *silent_since_.begin();
+  if (now.monotonic_us - since >= replace_after_us_) lost.push_back(node);
+  return lost;
+}
+
+std::vector<GroupReplicas> Placer::next(const Now& now) {
+  const std::vector<NodeId> lost = lost_nodes(now);
+  const std::map<GroupId, NodeId> reported = std::exchange(stalled_, {});
+  std::vector<GroupReplicas> groups = places();
+  if (const auto last = last_node()) {
+    const std::vector<NodeId> only = {*last};
+    std::erase_if(groups, [&only](const GroupReplicas& group) { return group.nodes == only; });
+    for (GroupReplicas& group : groups) group.nodes = only;
+    return groups;
+  }
+  for (GroupReplicas& group : groups) {
+    const auto stalled = reported.find(group.group);
+    if (stalled == reported.end()) continue;
+    const auto since = silent_since_.find(stalled->second);
+    if (since != silent_since_.end() && now.monotonic_us - since->second >= kRetargetAfterUs) {
+      group.stalled = stalled->second;
+    }
+  }
+  const std::vector<PlacementNode> all = nodes(lost);
+  // A node that has not answered would look empty, and get back the replicas that it gave away.
+  const auto is_measured = [this](const PlacementNode& node) {
+    return node.leaving || (disks_ && (disks_->complete || disks_->nodes.contains(node.node)));
+  };
+  const bool measured = std::ranges::all_of(all, is_measured);
+  return place_replicas(
+      all, groups, {.disks = disks_ && disks_->relieves, .counts = measured || !expects_disks_});
+}
+
+std::vector<GroupReplicas> Placer::places_of_new(std::size_t count) const {
+  std::vector<PlacementNode> answering = nodes({});
+  for (PlacementNode& node : answering) node.leaving = node.leaving || node.silent;
+  std::vector<GroupReplicas> now = places();
+  const GroupId last = now.back().group;
+  for (std::size_t i = 1; i <= count; ++i) {
+    now.push_back({.group = GroupId(last.value() + static_cast<std::uint32_t>(i)), .nodes = {}});
+  }
+  std::vector<GroupReplicas> placed = place_replicas(answering, now);
+  std::erase_if(placed, [last](const GroupReplicas& group) { return group.group <= last; });
+  // If one of two voters were lost, the group could not begin. So it begins with one, and gets the
+  // others like every group.
+  for (GroupReplicas& group : placed) {
+    if (group.nodes.size() < kReplicasPerGroup)
+      group.nodes.erase(group.nodes.begin() + 1, group.nodes.end());
+  }
+  return placed;
+}
+
+std::vector<ReplicaMove> Placer::moves_without(NodeId node) const {
+  const std::vector<PlacementNode> left = nodes({node});
+  std::vector<GroupReplicas> now = places();
+  std::vector<ReplicaMove> moves;
+  if (const auto last = last_node(node)) {
+    for (const GroupReplicas& group : now) {
+      if (contains(group.nodes, node))
+        moves.push_back({.group = group.group, .from = node, .to = *last});
+    }
+    return moves;
+  }
+  // Each round moves one replica of a group.
+  const Evening evening{.disks = false};
+  for (auto next = place_replicas(left, now, evening); !next.empty();
+       next = place_replicas(left, now, evening)) {
+    for (GroupReplicas& changed : next) {
+      const auto place = std::ranges::lower_bound(now, changed.group, {}, &GroupReplicas::group);
+      for (const NodeId to : changed.nodes) {
+        if (contains(place->nodes, to)) continue;
+        const auto from = std::ranges::find_if(
+            place->nodes, [&](const NodeId old) { return !contains(changed.nodes, old); });
+        moves.push_back({.group = changed.group,
+                         .from = from == place->nodes.end() ? NodeId(0) : *from,
+                         .to = to});
+      }
+      *place = std::move(changed);
+    }
+  }
+  return moves;
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,104 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/replica/replica.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/placement.h"
+
+namespace lignum::server {
+
+// A replica that should move from one node to another.
+struct ReplicaMove {
+  GroupId group;
+  NodeId from;
+  NodeId to;
+};
+
+// What the nodes have last said about their disks.
+struct DiskUse {
+  // Only with `disk_bytes` and `other_bytes`.
+  std::map<NodeId, PlacementNode> nodes;
+  // The largest replica of each group.
+  std::map<GroupId, std::uint64_t> group_bytes;
+  // Full disks give replicas away.
+  bool relieves = true;
+  // Every node has answered.
+  bool complete = true;
+};
+
+// Decides on which nodes the replicas of all groups should be, for the leader of group 0.
+//
+// The algorithm is in placement.h. This class knows the nodes: which are draining, and
+// which have been silent for so long that their replicas are replaced. Owned by the meta group,
+// called on its lane.
+class Placer {
+ public:
+  static constexpr std::int64_t kTickUs = 1'000'000;
+  // A replica that is being copied to a node goes to another one once that node has been silent for
+  // this long. A restart takes less, so it does not discard the copy.
+  static constexpr std::int64_t kRetargetAfterUs = 10'000'000;
+
+  // The replicas of a node that was silent for `replace_after_us` are replaced. Both references
+  // must outlive the placer.
+  Placer(const Replica& replica, const ClusterMap& map, std::int64_t replace_after_us)
+      : replica_(replica), map_(map), replace_after_us_(replace_after_us) {}
+
+  // This replica begins to lead. From now on it measures how long other nodes are silent.
+  void on_admitting() {
+    silent_since_.clear();
+    stalled_.clear();
+    disks_.reset();
+  }
+  // From now on a new leader evens nothing out before set_disks(): it could move replicas back to a
+  // full disk.
+  void expect_disks() { expects_disks_ = true; }
+  void set_disks(DiskUse disks) { disks_ = std::move(disks); }
+  // The leader of `group` waits for a learner on `node` that does not reply.
+  void note_stalled(GroupId group, NodeId node) { stalled_.insert_or_assign(group, node); }
+  // There are several nodes, or a removed one still has replicas, and the address of every node
+  // with replicas is known.
+  [[nodiscard]] bool active() const;
+  // Returns the groups whose replicas should move now, with their new nodes. A leader calls this
+  // every kTickUs while active(). If only one node is not drained, it gets the only replica of
+  // every group. GroupReplicas::stalled is set where that node is replaced.
+  [[nodiscard]] std::vector<GroupReplicas> next(const Now& now);
+  // The nodes for `count` new groups: three nodes that answer, or one if there are fewer.
+  [[nodiscard]] std::vector<GroupReplicas> places_of_new(std::size_t count) const;
+  // The moves if `node` were drained. Empty if it has no replicas.
+  [[nodiscard]] std::vector<ReplicaMove> moves_without(NodeId node) const;
+  // Whether `node` may be drained: three other nodes can take its replicas, or the cluster shrinks
+  // to one node. Nodes that are drained do not count: they take no replicas.
+  [[nodiscard]] bool can_spare(NodeId node) const;
+
+ private:
+  // The only member that is not drained, apart from `without`. Empty if there are more, or none.
+  [[nodiscard]] std::optional<NodeId> last_node(std::optional<NodeId> without = {}) const;
+  // The number of groups that have a replica on `node`.
+  [[nodiscard]] std::size_t replicas_on(NodeId node) const;
+  [[nodiscard]] std::vector<PlacementNode> nodes(const std::vector<NodeId>& lost) const;
+  [[nodiscard]] std::vector<GroupReplicas> places() const;
+  // The nodes that should have no replicas because they do not answer: the one that was silent for
+  // too long, and all silent ones without replicas. No node counts as silent for too long while a
+  // second one with replicas is silent, because then the network may be at fault.
+  [[nodiscard]] std::vector<NodeId> lost_nodes(const Now& now);
+
+  const Replica& replica_;
+  const ClusterMap& map_;
+  const std::int64_t replace_after_us_;
+  // The nodes with replicas that are silent now, and since when (monotonic time).
+  std::map<NodeId, std::int64_t> silent_since_;
+  // Reported since the last next().
+  std::map<GroupId, NodeId> stalled_;
+  std::optional<DiskUse> disks_;
+  bool expects_disks_ = false;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,188 @@
+#include "server/group/router.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/base/env.h"
+#include "server/base/halted.h"
+#include "server/group/group.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/requests.h"
+
+namespace lignum::server {
+
+namespace {
+
+// The catalogue has the section, or will never have it.
+bool is_settled(const net::RoutingTable& table, ShardKey stored) {
+  const ShardKey shard = net::shard_of(stored);
+  const net::StreamRoute* const stream = table.find(shard);
+  return stream == nullptr ? table.is_deleted(shard.stream)
+                           : net::section_of(stored) <= stream->newest(shard.shard).number;
+}
+
+}  // namespace
+
+Router::TablePtr Router::table() const {
+  const MutexLock lock(mutex_);
+  return table_;
+}
+
+void Router::set_table(TablePtr table) {
+  if (table->nodes().size() > 1) alone_ = false;
+  const MutexLock lock(mutex_);
+  std::erase_if(learned_, [&table](const auto& each) { return is_settled(*table, each.first); });
+  has_learned_ = !learned_.empty();
+  table_ = std::move(table);
+}
+
+void Router::learn_section(ShardKey shard, const net::Section& section) {
+  const ShardKey stored = net::stored_key(shard, section.number);
+  const MutexLock lock(mutex_);
+  if (table_ != nullptr && is_settled(*table_, stored)) return;
+  learned_.insert_or_assign(stored, section);
+  has_learned_ = true;
+}
+
+std::optional<net::Section> Router::learned(ShardKey shard, std::uint32_t section) const {
+  if (!has_learned_) return std::nullopt;
+  const MutexLock lock(mutex_);
+  const auto found = learned_.find(net::stored_key(shard, section));
+  return found == learned_.end() ? std::nullopt : std::optional(found->second);
+}
+
+std::vector<net::Section> Router::sections(const net::StreamRoute& stream,
+                                           ShardNumber shard) const {
+  std::vector<net::Section> all = stream.sections(shard);
+  while (const auto next = learned({.stream = stream.id, .shard = shard}, all.back().number + 1)) {
+    all.push_back(*next);
+  }
+  return all;
+}
+
+net::Section Router::newest_section(const net::StreamRoute& stream, ShardNumber shard) const {
+  return has_learned_ ? sections(stream, shard).back() : stream.newest(shard);
+}
+
+void Router::ask(net::Call call, std::int64_t limit_us) const {
+  call.request.set_acts_for(Caller::kNode);
+  if (inner_client_) return inner_client_(std::move(call), limit_us);
+  net::CallResult result;
+  result.error = Error(Errc::kUnavailable, "this node cannot ask others");
+  call.done(std::move(result));
+}
+
+std::string Router::cluster_token() const {
+  const MutexLock lock(mutex_);
+  return cluster_token_;
+}
+
+void Router::set_cluster_token(const std::string& token) {
+  const MutexLock lock(mutex_);
+  cluster_token_ = token;
+}
+
+Router::UsersPtr Router::users() const {
+  const MutexLock lock(mutex_);
+  return users_;
+}
+
+void Router::set_users(UsersPtr users) {
+  const MutexLock lock(mutex_);
+  users_ = std::move(users);
+}
+
+bool Router::knows_users_within(std::int64_t age_us) const {
+  return knows_users() && now().monotonic_us - users_confirmed_us_.load() <= age_us;
+}
+
+void Router::note_users_known(std::int64_t asked_us) const {
+  users_confirmed_us_.store(std::max(asked_us, users_confirmed_us_.load()));
+}
+
+bool Router::may_note_key(std::int64_t monotonic_us) const {
+  constexpr std::int64_t kEveryUs = 50'000;
+  std::int64_t next = next_key_note_us_.load();
+  return monotonic_us >= next &&
+         next_key_note_us_.compare_exchange_strong(next, monotonic_us + kEveryUs);
+}
+
+Router::SeatsPtr Router::seats() const {
+  const MutexLock lock(mutex_);
+  return seats_;
+}
+
+void Router::set_seats(SeatsPtr seats) {
+  const MutexLock lock(mutex_);
+  seats_ = std::move(seats);
+}
+
+GroupSeat* Router::seat(GroupId group) const {
+  if (group == kMetaGroup) return meta_;
+  const SeatsPtr all = seats();
+  const auto found = all->find(group);
+  return found == all->end() ? nullptr : found->second;
+}
+
+std::optional<NodeId> Router::meta_leader() const {
+  const Group* const meta = meta_->group();
+  return meta == nullptr ? std::nullopt : meta->leader();
+}
+
+Now Router::now() const { return meta_->ports().now(); }
+
+std::optional<NodeId> Router::other_holder(GroupId group) const {
+  const TablePtr known = table();
+  if (known == nullptr) return std::nullopt;
+  const auto route = known->group_routes().find(group);
+  if (route == known->group_routes().end()) return std::nullopt;
+  std::vector<NodeId> others;
+  for (const ReplicaId& replica : route->second.replicas) {
+    if (replica.node != node_) others.push_back(replica.node);
+  }
+  if (others.empty()) return std::nullopt;
+  return others[next_holder_++ % others.size()];
+}
+
+std::expected<void, Refusal> Router::on_group(GroupId group,
+                                              std::move_only_function<void(DataGroup&)> use) const {
+  GroupSeat* const there = group == kMetaGroup ? nullptr : seat(group);
+  if (there == nullptr) {
+    return std::unexpected(
+        Refusal{.error = Error(Errc::kNotLeader, fmt::format("node {} has no replica of group {}",
+                                                             node_.value(), group.value())),
+                .leader = other_holder(group)});
+  }
+  if (there->group() == nullptr) {
+    return refuse(
+        halted_error({.node = node_, .group = group, .damage = there->damage(), .alone = alone_}));
+  }
+  // Whoever sits there when the lane comes to it.
+  there->ports().post([there, use = std::move(use)]() mutable {
+    // The caller is too late by much more than any thread is delayed, and runs into its deadline.
+    if (!there->released()) use(*there->data());
+  });
+  return {};
+}
+
+void Router::on_meta(std::move_only_function<void(MetaGroup&)> use) const {
+  if (meta_->group() == nullptr) return;
+  meta_->ports().post([this, use = std::move(use)]() mutable { use(*meta_->meta()); });
+}
+
+}  // namespace lignum::server

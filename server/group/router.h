@@ -1,0 +1,164 @@
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/base/env.h"
+#include "server/group/requests.h"
+
+namespace lignum::server {
+
+class DataGroup;
+class GroupSeat;
+class MetaGroup;
+
+// Finds the group of a request and runs code on that group's lane. May be called from any thread.
+//
+// Owned by the group host; must outlive the connections. Two tables are replaced as a whole while
+// the router is used: the routing table, by group 0, and the table of seats, by the host. A reader
+// keeps the table that it got. A group that could not be opened has a seat without a group;
+// requests to it fail with the reason.
+class Router {
+ public:
+  using TablePtr = std::shared_ptr<const net::RoutingTable>;
+  // The seats of the data groups.
+  using Seats = std::map<GroupId, GroupSeat*>;
+  using SeatsPtr = std::shared_ptr<const Seats>;
+
+  // Called before any request. The seat must outlive the router.
+  void set_meta(GroupSeat* seat) { meta_ = seat; }
+  // Sets the id of this node, and whether the cluster started with this node alone.
+  void set_node(NodeId node, bool alone) {
+    node_ = node;
+    alone_ = alone;
+  }
+  // True if this node knows no other node in the cluster. May be called from any thread.
+  [[nodiscard]] bool alone() const { return alone_; }
+
+  // The newest routing table; null only until group 0 is open. May be called from any thread.
+  [[nodiscard]] TablePtr table() const EXCLUDES(mutex_);
+  // Called on the meta group's lane.
+  void set_table(TablePtr table) EXCLUDES(mutex_);
+
+  // All producer ids that were allocated, as far as this node knows, are below this. May be called
+  // from any thread; set on the meta group's lane.
+  [[nodiscard]] ProducerId producers_end() const { return ProducerId(producers_end_.load()); }
+  void set_producers_end(ProducerId end) { producers_end_.store(end.value()); }
+
+  // The cluster's token (server/state/meta/cluster_map.h), as this node has it. From any thread.
+  [[nodiscard]] std::string cluster_token() const EXCLUDES(mutex_);
+  // Called before the groups start.
+  void set_cluster_token(const std::string& token) EXCLUDES(mutex_);
+  // The state of that token in this node's copy of group 0. From any thread.
+  [[nodiscard]] TokenState token_state() const { return token_state_.load(); }
+  void set_token_state(TokenState state) { token_state_.store(state); }
+  // True if the token is retired, or this node has missed a rotation (see ClusterLinks). The token
+  // then grants nothing here. From any thread.
+  [[nodiscard]] bool rejects_token() const {
+    return missed_rotation_.load() || token_state() == TokenState::kRetired;
+  }
+  // Returns the previous value.
+  bool set_missed_rotation(bool missed) { return missed_rotation_.exchange(missed); }
+
+  // The users of the cluster, as far as this node knows; never null. From any thread.
+  using UsersPtr = std::shared_ptr<const AccessTable>;
+  [[nodiscard]] UsersPtr users() const EXCLUDES(mutex_);
+  // Called on the meta group's lane.
+  void set_users(UsersPtr users) EXCLUDES(mutex_);
+
+  // False until group 0 has confirmed, once since the start, that the users are current: a
+  // checkpoint may be older than the first user. From any thread.
+  [[nodiscard]] bool knows_users() const { return users_confirmed_us_.load() != kUnconfirmed; }
+  // True if users() contains all changes that were committed more than `age_us` ago.
+  [[nodiscard]] bool knows_users_within(std::int64_t age_us) const;
+  // Group 0 has answered a request for confirmation that was made at this monotonic time. Called
+  // on the meta group's lane.
+  void note_users_known(std::int64_t asked_us) const;
+  // True at most 20 times a second: then the caller may tell group 0 that a key was used. From any
+  // thread.
+  [[nodiscard]] bool may_note_key(std::int64_t monotonic_us) const;
+
+  // The sections of a shard of `stream`: those of the catalogue, and later ones that the groups of
+  // this node know of. So a shard continues without group 0. From any thread.
+  [[nodiscard]] std::vector<net::Section> sections(const net::StreamRoute& stream,
+                                                   ShardNumber shard) const;
+  [[nodiscard]] net::Section newest_section(const net::StreamRoute& stream,
+                                            ShardNumber shard) const;
+  // A group has applied an entry that begins this section. From any thread.
+  void learn_section(ShardKey shard, const net::Section& section) EXCLUDES(mutex_);
+
+  // Sends a request of this node through its inner client, which finds leaders and retries. It
+  // ends within `limit_us`, and `call.done` runs on any thread. From any thread.
+  void ask(net::Call call, std::int64_t limit_us) const;
+  // Called before the groups start. Without a client, ask() fails with kUnavailable.
+  using InnerClient = std::function<void(net::Call, std::int64_t limit_us)>;
+  void set_inner_client(InnerClient client) { inner_client_ = std::move(client); }
+
+  // Runs `use` on the lane of `group`. If this node has no replica of it the refusal is kNotLeader
+  // and names a node that should have one. kHalted for a group that could not be opened, kNotFound
+  // for one that does not exist. Then `use` is not called.
+  std::expected<void, Refusal> on_group(GroupId group,
+                                        std::move_only_function<void(DataGroup&)> use) const;
+  // Runs `use` on the lane of the meta group. If that group is not open yet, `use` is dropped;
+  // nothing is served before it is open.
+  void on_meta(std::move_only_function<void(MetaGroup&)> use) const;
+
+  // The newest table of seats; never null. A seat stays valid after it was removed from the table.
+  // May be called from any thread.
+  [[nodiscard]] SeatsPtr seats() const EXCLUDES(mutex_);
+  // May be called from any thread.
+  void set_seats(SeatsPtr seats) EXCLUDES(mutex_);
+  // The seat of a group, including the meta group. Null if this node has none.
+  [[nodiscard]] GroupSeat* seat(GroupId group) const EXCLUDES(mutex_);
+  // The leader of the meta group, if this node knows it. May be called from any thread.
+  [[nodiscard]] std::optional<NodeId> meta_leader() const;
+  // Another node that should have a replica of `group`: each call names the next one. From any
+  // thread.
+  [[nodiscard]] std::optional<NodeId> other_holder(GroupId group) const;
+  [[nodiscard]] AppendCounters& appended() { return appended_; }
+  [[nodiscard]] const AppendCounters& appended() const { return appended_; }
+  [[nodiscard]] Now now() const;
+
+ private:
+  [[nodiscard]] std::optional<net::Section> learned(ShardKey shard, std::uint32_t section) const
+      EXCLUDES(mutex_);
+
+  InnerClient inner_client_;
+  GroupSeat* meta_ = nullptr;
+  NodeId node_;
+  std::atomic<bool> alone_ = true;
+  std::atomic<std::int64_t> producers_end_ = 0;
+  mutable std::atomic<std::size_t> next_holder_ = 0;
+  mutable std::atomic<std::int64_t> next_key_note_us_ = 0;
+  static constexpr std::int64_t kUnconfirmed = INT64_MIN;
+  mutable std::atomic<std::int64_t> users_confirmed_us_ = kUnconfirmed;
+  std::atomic<TokenState> token_state_ = TokenState::kNew;
+  std::atomic<bool> missed_rotation_ = false;
+  AppendCounters appended_;
+  mutable Mutex mutex_;
+  TablePtr table_ GUARDED_BY(mutex_);
+  // By stored key, until the catalogue lists them. Nearly always there are none.
+  std::map<ShardKey, net::Section> learned_ GUARDED_BY(mutex_);
+  std::atomic<bool> has_learned_ = false;
+  std::string cluster_token_ GUARDED_BY(mutex_);
+  UsersPtr users_ GUARDED_BY(mutex_) = std::make_shared<const AccessTable>();
+  SeatsPtr seats_ GUARDED_BY(mutex_) = std::make_shared<const Seats>();
+};
+
+}  // namespace lignum::server

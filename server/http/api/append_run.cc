@@ -1,0 +1,180 @@
+#include "server/http/api/append_run.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/admin/admin_client.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/producer/producer_batch.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/hash_ring.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/http/exchange.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/compression.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
+#include "storage/io/sleep.h"
+
+namespace lignum::server::http {
+
+std::string writer_name() {
+  static std::atomic<std::uint64_t> requests = 0;
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return fmt::format("{:x}-{:x}-{:x}", now.count(), ::getpid(), ++requests);
+}
+
+void AppendRun::add(std::string_view stream, const Record& record) {
+  const std::vector<FieldView> fields = net::fields_of(record);
+  const BorrowedRecord borrowed = net::borrow(record, fields);
+  const auto until = std::chrono::steady_clock::now() + kRoomWait;
+  {
+    const MutexLock lock(mutex_);
+    ++open_;
+  }
+  while (true) {
+    const auto queued = client_.append_view(stream, borrowed, *this, 0);
+    if (queued) return;
+    if (queued.error().code() == Errc::kOverloaded && std::chrono::steady_clock::now() < until) {
+      pause_for(std::chrono::milliseconds(5));
+      continue;
+    }
+    const MutexLock lock(mutex_);
+    --open_;
+    if (!outcome_.error) outcome_.error = queued.error();
+    return;
+  }
+}
+
+AppendRun::Outcome AppendRun::wait() {
+  const MutexLock lock(mutex_);
+  while (open_ > 0) changed_.wait(mutex_);
+  return std::exchange(outcome_, {});
+}
+
+void AppendRun::on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) {
+  const MutexLock lock(mutex_);
+  open_ -= tags.size();
+  if (first) {
+    outcome_.appended += tags.size();
+    const auto before = std::ranges::find_if(outcome_.places, [&](const Place& known) {
+      return known.stream == first->stream && known.shard == first->shard &&
+             known.offset + known.records == first->offset;
+    });
+    if (before != outcome_.places.end()) {
+      before->records += tags.size();
+    } else {
+      outcome_.places.push_back({.stream = first->stream,
+                                 .shard = first->shard,
+                                 .offset = first->offset,
+                                 .records = tags.size()});
+    }
+  } else if (!outcome_.error) {
+    outcome_.error = first.error();
+  }
+  // Under the lock: the run may be destroyed as soon as the last outcome is seen.
+  if (open_ == 0) changed_.notify_all();
+}
+
+Reply failed_append(const Error& error, std::uint64_t appended) {
+  Reply reply = reply_to(error);
+  if (appended == 0) return reply;
+  // Without its closing brace and newline.
+  reply.body.resize(reply.body.size() - 2);
+  reply.body += fmt::format(",\"appended\":{}}}\n", appended);
+  return reply;
+}
+
+namespace {
+
+ShardNumber shard_for(const OnceMark& mark, std::uint32_t shards) {
+  if (mark.key) return net::shard_of_key(std::as_bytes(std::span(*mark.key)), shards);
+  std::array<std::byte, sizeof(std::int64_t)> key{};
+  store_be<std::int64_t>(key, 0, mark.producer.value());
+  return net::shard_of_key(key, shards);
+}
+
+Result<wire::StreamInfo> resolve(net::AskingClient& client, const std::string& name) {
+  wire::Request request;
+  request.mutable_resolve()->add_names(name);
+  TRY_ASSIGN(response, client.ask(std::move(request), std::nullopt, net::Retry::kIdempotent));
+  const auto& streams = response.resolve().streams();
+  const auto found = std::ranges::find(streams, name, &wire::StreamInfo::name);
+  if (found != streams.end()) return *found;
+  return fail(Errc::kNotFound, "stream '" + name + "' does not exist");
+}
+
+}  // namespace
+
+std::size_t bytes_of(const Record& record) {
+  std::size_t bytes = record.value.size();
+  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
+  return bytes;
+}
+
+std::size_t quota_bytes_of(const Record& record) {
+  // The least that the encoding adds. Empty records are not free.
+  constexpr std::size_t kFrameBytes = 7;
+  return kFrameBytes + (record.key ? record.key->size() : 0) + 2 * record.fields.size() +
+         bytes_of(record);
+}
+
+Result<void> add_record(BatchBuilder& batch, const Record& record) {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const TimeMs wall = std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
+  std::vector<HeaderView> headers;
+  if (record.level) headers.push_back(level_header(*record.level));
+  for (const Field& field : record.fields) {
+    headers.push_back({.key = field.name, .value = std::as_bytes(std::span(field.value))});
+  }
+  std::optional<Bytes> key;
+  if (record.key) key = Bytes(*record.key);
+  return batch.add({.timestamp = record.time.value_or(wall),
+                    .key = key,
+                    .value = Bytes(record.value),
+                    .headers = headers});
+}
+
+Result<OnceAck> append_once(net::AskingClient& client, const std::string& stream,
+                            const OnceMark& mark, const std::vector<Record>& records) {
+  // After 2^31 - 1 comes 0.
+  constexpr std::uint64_t kSequences = std::uint64_t{1} << 31U;
+  BatchBuilder builder;
+  for (const Record& record : records) TRY(add_record(builder, record));
+  TRY_ASSIGN(batch, builder.build(ProducerStamp{.id = mark.producer,
+                                                .base_sequence = static_cast<std::int32_t>(
+                                                    mark.sequence % kSequences)},
+                                  Codec::kNone));
+  TRY_ASSIGN(info, resolve(client, stream));
+  const ShardKey shard{.stream = StreamId(info.id()),
+                       .shard = shard_for(mark, static_cast<std::uint32_t>(info.shards_size()))};
+  wire::Request request;
+  request.mutable_append()->set_stream(shard.stream.value());
+  request.mutable_append()->set_shard(shard.shard.value());
+  TRY_ASSIGN(response, client.ask(std::move(request), shard, net::Retry::kIdempotent,
+                                  Payload(std::move(batch))));
+  return OnceAck{.shard = shard.shard,
+                 .offset = Offset(response.append().base_offset()),
+                 .duplicate = response.append().duplicate()};
+}
+
+}  // namespace lignum::server::http

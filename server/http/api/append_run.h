@@ -1,0 +1,103 @@
+#pragma once
+
+// Appends on behalf of one HTTP request: many records as they come, or once only.
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/client/admin/admin_client.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+#include "server/http/exchange.h"
+#include "storage/format/record_batch_builder.h"
+
+namespace lignum::server::http {
+
+// A name that differs between requests and nodes. The ids of records that are stored in parts begin
+// with it.
+[[nodiscard]] std::string writer_name();
+
+// Appends the records of one request, and waits for their outcomes.
+//
+// Used by one thread; the client's thread reports the outcomes.
+class AppendRun final : public AppendListener {
+ public:
+  // Records that lie one after the other in a shard.
+  struct Place {
+    StreamId stream;
+    ShardNumber shard;
+    Offset offset;
+    std::uint64_t records = 0;
+  };
+  struct Outcome {
+    std::vector<Place> places;
+    std::uint64_t appended = 0;
+    // The first one, if a record was not appended or nobody knows.
+    std::optional<Error> error;
+  };
+
+  // The client outlives it.
+  explicit AppendRun(Client& client) : client_(client) {}
+  ~AppendRun() override { static_cast<void>(wait()); }
+  AppendRun(const AppendRun&) = delete;
+  AppendRun& operator=(const AppendRun&) = delete;
+
+  // Blocks while the client's buffer is full, at most for kRoomWait.
+  void add(std::string_view stream, const Record& record) EXCLUDES(mutex_);
+  // Blocks until every record has its outcome.
+  [[nodiscard]] Outcome wait() EXCLUDES(mutex_);
+
+  void on_appended(std::span<const std::uint64_t> tags, const Result<AppendAck>& first) override
+      EXCLUDES(mutex_);
+
+ private:
+  static constexpr std::chrono::seconds kRoomWait{10};
+
+  Client& client_;
+  Mutex mutex_;
+  ConditionVariable changed_;
+  std::uint64_t open_ GUARDED_BY(mutex_) = 0;
+  Outcome outcome_ GUARDED_BY(mutex_);
+};
+
+// The reply to a request whose records were not all appended.
+[[nodiscard]] Reply failed_append(const Error& error, std::uint64_t appended);
+
+// How a client marks its records, so that sending them twice appends them once (KIP-98).
+struct OnceMark {
+  ProducerId producer;
+  // Number of records that the producer has appended to the stream before.
+  std::uint64_t sequence = 0;
+  // Chooses the shard. Without a key, the producer does.
+  std::optional<std::string> key;
+};
+
+struct OnceAck {
+  ShardNumber shard;
+  Offset offset;
+  // They were in the log already.
+  bool duplicate = false;
+};
+
+// Appends all records as one batch, or none. kOutOfSequence if records before them are missing,
+// kTooLarge if they do not fit into a batch. After any other error the same call may be repeated.
+[[nodiscard]] Result<OnceAck> append_once(net::AskingClient& client, const std::string& stream,
+                                          const OnceMark& mark, const std::vector<Record>& records);
+
+// The size of a record's message and fields.
+[[nodiscard]] std::size_t bytes_of(const Record& record);
+// What a record counts against a write rate: about its size in an uncompressed batch.
+[[nodiscard]] std::size_t quota_bytes_of(const Record& record);
+
+// Adds a record to a batch; one without a time happened now. Fails as BatchBuilder::add().
+[[nodiscard]] Result<void> add_record(BatchBuilder& batch, const Record& record);
+
+}  // namespace lignum::server::http

@@ -1,0 +1,162 @@
+// GET /v1/streams/NAMES/counts (docs/http.md).
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/tail/count_table.h"
+#include "net/client/tail/tail_query.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/api/read_records.h"
+#include "server/http/backend.h"
+#include "server/http/exchange.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "storage/format/level.h"
+#include "storage/text/time_zone.h"
+#include "storage/text/units.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+constexpr std::chrono::milliseconds kCountsWait{250};
+// A chart that comes late is of no use: it shows what was counted until then.
+constexpr std::chrono::seconds kChartMax{5};
+constexpr std::size_t kChartRowsMax = 10'000;
+// The values of a field that a chart tells apart, unless `limit` says otherwise.
+constexpr std::size_t kChartValues = 10;
+
+// What the parameters by, step and of ask for.
+Result<CountBy> count_by(const Request& request) {
+  CountBy by;
+  const auto keys = request.parameter("by");
+  if (keys) {
+    const auto parsed = RecordTally::parse_by(*keys);
+    if (!parsed) return fail(Errc::kInvalidArgument, "by: " + parsed.error().message());
+    by = *parsed;
+  }
+  by.of = request.parameter("of").value_or("");
+  const auto text = request.parameter("step");
+  if (!text) return by;
+  const auto step = parse_duration(*text);
+  if (!step || step->count() <= 0 || step->count() % 1000 != 0) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("step: '{}' must be a duration in whole milliseconds, such as 10s", *text));
+  }
+  if (by.interval > 0 || !by.second_field.empty() || (by.level && !by.field.empty()) ||
+      !by.of.empty()) {
+    return fail(Errc::kInvalidArgument,
+                "step goes with by=level or one field; for more leave it out, as in by=1m,host");
+  }
+  by.interval = step->count();
+  by.level = by.field.empty();
+  return by;
+}
+
+boost::json::object chart_json(const RecordTally& tally, const CountBy& by, bool complete) {
+  const char* const member = by.level ? "levels" : "values";
+  boost::json::array rows;
+  std::optional<TimeUs> time;
+  for (const RecordTally::Row& row : tally.rows()) {
+    if (std::exchange(time, row.group.time) != row.group.time) {
+      rows.push_back(boost::json::object{{"time", rfc3339(row.group.time, Zone::kUtc)},
+                                         {member, boost::json::object()}});
+    }
+    boost::json::object& out = rows.back().as_object();
+    if (by.level) {
+      const std::string name(row.group.level ? level_name(*row.group.level) : "none");
+      out[member].as_object()[name] = row.records;
+    } else if (row.group.value) {
+      out[member].as_object()[value_for_json(*row.group.value)] = row.records;
+    } else {
+      out[row.others ? "others" : "none"] = row.records;
+    }
+  }
+  boost::json::object chart{{"step_ms", by.interval / 1000},
+                            {"complete", complete && tally.error_max() == 0}};
+  if (tally.error_max() > 0) chart["error_max"] = tally.error_max();
+  chart["rows"] = std::move(rows);
+  return chart;
+}
+
+// Returns false if the chart has not all records: it took too long, would have too many rows, or
+// some cannot be read.
+Result<bool> count_chart(Exchange& exchange, Tail& tail, RecordTally& tally,
+                         net::MemoryCharge& charge) {
+  const auto until = std::chrono::steady_clock::now() + kChartMax;
+  std::set<TimeUs> times;
+  bool whole = true;
+  while (exchange.is_open() && std::chrono::steady_clock::now() < until) {
+    TRY_ASSIGN(item, tail.next(kCountsWait));
+    if (std::holds_alternative<Tail::End>(item)) return whole;
+    whole = whole && !unreadable_text(item);
+    Counts counts = counts_in(tally.request(), item);
+    const std::size_t too_many = std::erase_if(counts.records, [&](const auto& counted) {
+      const TimeUs start = tally.start_of(counted.first.time);
+      if (times.size() < kChartRowsMax) times.insert(start);
+      return !times.contains(start);
+    });
+    TRY(tally.add(counts));
+    TRY(charge.set(tally.bytes()));
+    if (too_many > 0) break;
+  }
+  return false;
+}
+
+}  // namespace
+
+Replied count_records(const Backend& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  TRY(request.check_parameters(
+      {"query", "since", "until", "by", "of", "step", "limit", "shard", "tz"}));
+  auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
+  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
+  const auto now = std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now());
+  TRY_ASSIGN(wish,
+             record_wish(request, now.time_since_epoch().count(), TimeOf::kEvent, backend.memory));
+  TRY_ASSIGN(by, count_by(request));
+  TRY_ASSIGN(limit, request.number("limit"));
+  // The reply takes several times the memory of the tally.
+  RecordTally tally(by, *std::move(zone),
+                    std::min(RecordTally::kBytesMax, backend.memory.limit() / 4));
+  net::MemoryCharge charge(backend.memory);
+  wish.options.count = tally.request();
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish), backend.memory));
+  if (request.parameter("step")) {
+    TRY_ASSIGN(complete, count_chart(exchange, *tail, tally, charge));
+    tally.keep_most_frequent(limit.value_or(kChartValues));
+    TRY(charge.set(tally.bytes() + tally.output_bytes()));
+    return Reply{.body = boost::json::serialize(chart_json(tally, by, complete)) + "\n"};
+  }
+  while (true) {
+    if (!exchange.is_open()) return fail(Errc::kShuttingDown, "not all records were counted");
+    TRY_ASSIGN(item, tail->next(kCountsWait));
+    if (std::holds_alternative<Tail::End>(item)) break;
+    if (const auto text = unreadable_text(item)) {
+      return fail(Errc::kCorrupt, *text + "; 'logctl count --skip-gaps' counts the others");
+    }
+    TRY(tally.add(counts_in(tally.request(), item)));
+    TRY(charge.set(tally.bytes()));
+  }
+  if (limit) tally.keep_most_frequent(*limit);
+  TRY(charge.set(tally.bytes() + tally.output_bytes()));
+  return Reply{.type = "application/x-ndjson", .body = tally.json()};
+}
+
+}  // namespace lignum::server::http

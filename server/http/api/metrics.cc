@@ -1,0 +1,347 @@
+// What monitoring asks for: the state of the cluster, and the metrics for Prometheus.
+
+#include <fmt/format.h>
+#include <prometheus/client_metric.h>
+#include <prometheus/metric_family.h>
+#include <prometheus/metric_type.h>
+#include <prometheus/text_serializer.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/http/authenticator.h"
+#include "server/http/backend.h"
+#include "server/http/exchange.h"
+#include "server/http/routes.h"
+#include "server/process/latencies.h"
+#include "server/service/authorization.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::server::http {
+
+Replied show_cluster(const Backend& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({}));
+  TRY_ASSIGN(body,
+             backend.cluster.json(backend.client, net::stat_of(backend.stat(exchange.caller()))));
+  return Reply{.body = std::move(body)};
+}
+
+namespace {
+
+// GET /metrics. docs/operating/metrics.md describes each metric.
+
+using prometheus::ClientMetric;
+using prometheus::MetricFamily;
+using prometheus::MetricType;
+using Labels = std::vector<ClientMetric::Label>;
+
+class Families {
+ public:
+  // Starts a metric; add() then gives it values.
+  Families& begin(MetricType type, std::string name, std::string help) {
+    families_.push_back(
+        {.name = "lignum_" + std::move(name), .help = std::move(help), .type = type, .metric = {}});
+    return *this;
+  }
+  Families& add(double value, Labels labels = {}) {
+    ClientMetric metric;
+    metric.label = std::move(labels);
+    metric.counter.value = value;
+    metric.gauge.value = value;
+    families_.back().metric.push_back(std::move(metric));
+    return *this;
+  }
+  void gauge(std::string name, std::string help, double value) {
+    begin(MetricType::Gauge, std::move(name), std::move(help)).add(value);
+  }
+  void counter(std::string name, std::string help, double value) {
+    begin(MetricType::Counter, std::move(name), std::move(help)).add(value);
+  }
+  void histogram(std::string name, std::string help, const Histogram& durations) {
+    constexpr double kSecond = 1e6;
+    ClientMetric metric;
+    std::uint64_t count = 0;
+    for (std::size_t i = 0; i <= Histogram::kBoundsUs.size(); ++i) {
+      count += durations.count(i);
+      if (i == Histogram::kBoundsUs.size()) break;
+      metric.histogram.bucket.push_back(
+          {.cumulative_count = count,
+           .upper_bound = static_cast<double>(Histogram::kBoundsUs[i]) / kSecond});
+    }
+    metric.histogram.sample_count = count;
+    metric.histogram.sample_sum = static_cast<double>(durations.sum_us()) / kSecond;
+    begin(MetricType::Histogram, std::move(name), std::move(help));
+    families_.back().metric.push_back(std::move(metric));
+  }
+  [[nodiscard]] std::string text() const {
+    std::ostringstream out;
+    prometheus::TextSerializer().Serialize(out, families_);
+    return std::move(out).str();
+  }
+
+ private:
+  std::vector<MetricFamily> families_;
+};
+
+template <class Value>
+void add_for_groups(Families& out, const wire::StatReply& stat, Value value) {
+  for (const wire::GroupStatus& group : stat.groups()) {
+    out.add(static_cast<double>(value(group)),
+            {{.name = "group", .value = std::to_string(group.group())}});
+  }
+}
+
+void add_groups(Families& out, const wire::StatReply& stat) {
+  using Group = wire::GroupStatus;
+  out.begin(MetricType::Gauge, "group_leader", "1 if this node leads the group");
+  add_for_groups(out, stat, [](const Group& group) { return group.role() == "leader" ? 1 : 0; });
+  // Others never notice that their leader is gone.
+  out.begin(MetricType::Gauge, "group_has_leader",
+            "1 if this node knows a leader of the group. Only where the node votes");
+  for (const Group& group : stat.groups()) {
+    const bool votes = std::ranges::count(group.voters(), stat.node_id()) > 0 &&
+                       std::ranges::count(group.learners(), stat.node_id()) == 0;
+    if (!votes || !group.damage().empty()) continue;
+    out.add(group.has_leader() ? 1 : 0,
+            {{.name = "group", .value = std::to_string(group.group())}});
+  }
+  out.begin(MetricType::Gauge, "group_term", "Rises with each election of the group");
+  add_for_groups(out, stat, [](const Group& group) { return group.term(); });
+  out.begin(MetricType::Gauge, "group_healthy",
+            "0 if the replica is damaged, or its log cannot grow");
+  add_for_groups(out, stat, [](const Group& group) {
+    return group.damage().empty() && group.trouble().empty() ? 1 : 0;
+  });
+  out.begin(MetricType::Counter, "group_committed_entries_total",
+            "Entries that this node knows to be on a majority");
+  add_for_groups(out, stat, [](const Group& group) { return group.commit(); });
+  out.begin(MetricType::Gauge, "group_unapplied_entries", "Committed entries not yet applied");
+  add_for_groups(out, stat, [](const Group& group) {
+    return group.commit() - std::min(group.commit(), group.applied());
+  });
+  out.begin(MetricType::Gauge, "group_log_bytes", "Size of the log before packing");
+  add_for_groups(out, stat, [](const Group& group) { return group.log_bytes(); });
+  out.begin(MetricType::Gauge, "group_disk_bytes", "Size of the log and its finders on disk");
+  add_for_groups(out, stat, [](const Group& group) { return group.disk_bytes(); });
+  out.begin(MetricType::Gauge, "group_waiting_segments",
+            "Segments that still have to get a finder or to be packed");
+  add_for_groups(out, stat, [](const Group& group) { return group.waiting_segments(); });
+  out.begin(MetricType::Counter, "group_deleted_entries_total",
+            "Entries that retention and trims have deleted");
+  add_for_groups(out, stat, [](const Group& group) {
+    return group.log_first() == 0 ? 0 : group.log_first() - 1;
+  });
+}
+
+void add_rejections(Families& out, const Rejections& rejections) {
+  out.begin(MetricType::Counter, "http_rejected_records_total",
+            "Records in Loki and OTLP requests that were not stored")
+      .add(static_cast<double>(rejections.forbidden_records.load()),
+           {{.name = "reason", .value = "forbidden"}})
+      .add(static_cast<double>(rejections.invalid_records.load()),
+           {{.name = "reason", .value = "invalid"}});
+  out.counter("http_rate_limited_writes_total", "HTTP writes of users above their write rate",
+              static_cast<double>(rejections.rate_limited_requests.load()));
+}
+
+void add_pools(Families& out, const wire::StatReply& stat) {
+  using Pool = wire::PoolStatus;
+  const auto add = [&](MetricType type, std::string name, std::string help, auto value) {
+    out.begin(type, std::move(name), std::move(help));
+    for (const Pool& pool : stat.pools()) {
+      out.add(static_cast<double>((pool.*value)()), {{.name = "pool", .value = pool.name()}});
+    }
+  };
+  add(MetricType::Gauge, "pool_size", "Size of the pool; in bytes for memory", &Pool::size);
+  add(MetricType::Gauge, "pool_used", "The part of the pool that is in use", &Pool::used);
+  add(MetricType::Gauge, "pool_waiting", "Requests that wait for the pool now", &Pool::waiting);
+  add(MetricType::Counter, "pool_waits_total", "Requests that had to wait for the pool",
+      &Pool::waits);
+  add(MetricType::Counter, "pool_refusals_total", "Requests that the pool has refused",
+      &Pool::refusals);
+  out.begin(MetricType::Gauge, "pool_user_used", "What the largest users of the pool hold");
+  for (const Pool& pool : stat.pools()) {
+    for (const wire::PoolAccount& account : pool.largest()) {
+      // Addresses would create an unbounded number of series.
+      if (!account.is_user()) continue;
+      out.add(static_cast<double>(account.used()), {{.name = "pool", .value = pool.name()},
+                                                    {.name = "user", .value = account.name()},
+                                                    {.name = "use", .value = account.use()}});
+    }
+  }
+}
+
+void add_certificate(Families& out, const wire::StatReply& stat) {
+  const auto gauge = [&](std::string name, std::string help, double value) {
+    out.begin(MetricType::Gauge, std::move(name), std::move(help));
+    if (stat.has_certificate()) out.add(value);
+  };
+  const wire::CertificateStatus& certificate = stat.certificate();
+  gauge("certificate_remaining_seconds", "Time until the TLS certificate chain expires",
+        static_cast<double>(certificate.remaining_ms()) / 1000);
+  gauge("certificate_valid", "0 if it has expired or is not valid yet",
+        certificate.valid() ? 1 : 0);
+  gauge("certificate_trouble", "1 if it is invalid, expires soon, or cannot be reloaded",
+        certificate.trouble().empty() ? 0 : 1);
+}
+
+// A node that makes no backups has no values.
+void add_backups(Families& out, const wire::StatReply& stat) {
+  const auto gauge = [&](std::string name, std::string help, double value) {
+    out.begin(MetricType::Gauge, std::move(name), std::move(help));
+    if (stat.has_backup()) out.add(value);
+  };
+  const wire::BackupStatus& backup = stat.backup();
+  gauge("backup_age_seconds", "Time since the newest complete backup began",
+        static_cast<double>(backup.age_ms()) / 1000);
+  gauge("backup_interval_seconds", "The setting backup.every",
+        static_cast<double>(backup.every_ms()) / 1000);
+  gauge("backup_complete", "0 if the newest backup lacks records",
+        backup.missing().empty() ? 1 : 0);
+  gauge("backup_trouble", "1 if this node cannot use the store, or its last backup had warnings",
+        backup.trouble().empty() ? 0 : 1);
+}
+
+// Prometheus refuses the whole reply if a label is not UTF-8. Backslashes are escaped, too, so
+// that two names never get the same label.
+ClientMetric::Label label_of(const ConsumerGroup& group) {
+  std::string name;
+  for (const char letter : group.name) name += letter == '\\' ? "\\x5c" : std::string(1, letter);
+  return {.name = "consumer_group", .value = visible(name)};
+}
+
+struct StreamLag {
+  Labels labels;
+  std::uint64_t records = 0;
+  TimeUs time_us = 0;
+  // Without any commit the two values above mean nothing.
+  bool committed = false;
+  // A shard has records but no commit, so the real lag may be larger.
+  bool partial = false;
+};
+
+// Leaves out streams with a shard that cannot be asked: a part of the lag would look like progress.
+// Streams that the caller may not see are added up under an empty name.
+void collect_lags(const ConsumerGroup& group, const StreamFilter& is_visible,
+                  std::vector<StreamLag>& lags) {
+  const auto name_of = [&is_visible](const ConsumerGroup::Shard& shard) {
+    return is_visible(shard.stream) ? shard.stream : std::string();
+  };
+  std::map<std::string, StreamLag> by_stream;
+  for (const ConsumerGroup::Shard& shard : group.shards) {
+    StreamLag& lag = by_stream[name_of(shard)];
+    lag.committed = lag.committed || shard.committed.has_value();
+    lag.partial = lag.partial || (!shard.committed && shard.next > shard.start);
+    lag.records += shard.lag_records;
+    lag.time_us = std::max(lag.time_us, shard.lag_us);
+  }
+  for (const ConsumerGroup::Shard& shard : group.shards) {
+    if (shard.unavailable) by_stream.erase(name_of(shard));
+  }
+  for (auto& [stream, lag] : by_stream) {
+    lag.labels = {label_of(group), {.name = "stream", .value = stream}};
+    lags.push_back(std::move(lag));
+  }
+}
+
+// The values describe the whole cluster, so only the leader of group 0 has them.
+void add_consumers(Families& out, const Backend& backend, const Caller& caller,
+                   const wire::StatReply& stat) {
+  const bool reports = backend.consumers.in_use() &&
+                       std::ranges::any_of(stat.groups(), [](const wire::GroupStatus& group) {
+                         return group.group() == kMetaGroup.value() && group.role() == "leader";
+                       });
+  const ConsumerLags::Groups groups = reports ? backend.consumers.groups() : nullptr;
+  const StreamFilter is_visible = [&](std::string_view stream) {
+    const Need need{.right = Right::kAnyRight, .name = std::string(stream)};
+    return backend.gate.check(caller, need, Rules::kKnown).has_value();
+  };
+  bool known = groups != nullptr;
+  std::vector<StreamLag> lags;
+  out.begin(MetricType::Gauge, "consumer_members", "Members of the consumer group");
+  for (std::size_t i = 0; groups && i < groups->size(); ++i) {
+    const ConsumerGroup& group = (*groups)[i];
+    const Need need{.right = Right::kGroup, .name = group.name};
+    if (!backend.gate.check(caller, need, Rules::kKnown)) continue;
+    out.add(static_cast<double>(group.members.size()), {label_of(group)});
+    collect_lags(group, is_visible, lags);
+    known = known && std::ranges::none_of(group.shards, [](const ConsumerGroup::Shard& shard) {
+              return shard.unavailable.has_value();
+            });
+  }
+  out.begin(MetricType::Gauge, "consumer_lag_partial",
+            "1 if a shard has records but no committed offset, so that the lag is a lower bound");
+  for (const StreamLag& lag : lags) out.add(lag.partial ? 1 : 0, lag.labels);
+  known = known && std::ranges::none_of(lags, &StreamLag::partial);
+  std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
+  out.begin(MetricType::Gauge, "consumer_lag_records", "Records after the committed offsets");
+  for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
+  out.begin(MetricType::Gauge, "consumer_lag_seconds", "Age of the oldest of these records");
+  for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.time_us) / 1e6, lag.labels);
+  out.begin(MetricType::Gauge, "consumer_lag_known",
+            "0 if the lag of a consumer group is missing or partial");
+  if (reports) out.add(known ? 1 : 0);
+}
+
+}  // namespace
+
+Replied show_metrics(const Backend& backend, Exchange& exchange) {
+  constexpr double kMillisecond = 1e-3;
+  constexpr double kMicrosecond = 1e-6;
+  const wire::StatReply stat = backend.stat(exchange.caller());
+  wire::Request members;
+  members.mutable_cluster();
+  const int nodes = backend.ask_node(exchange.caller(), std::move(members)).cluster().nodes_size();
+  Families out;
+  out.begin(MetricType::Gauge, "build_info", "Always 1")
+      .add(1, {{.name = "version", .value = stat.version()},
+               {.name = "node", .value = std::to_string(stat.node_id())}});
+  out.gauge("cluster_nodes", "Nodes that belong to the cluster, also those that are down", nodes);
+  out.gauge("uptime_seconds", "Time since the process started",
+            static_cast<double>(stat.uptime_ms()) * kMillisecond);
+  out.counter("appended_records_total", "Records appended to the groups of this node",
+              static_cast<double>(stat.appended_records()));
+  out.counter("appended_bytes_total", "Bytes of these records",
+              static_cast<double>(stat.appended_bytes()));
+  out.counter("failed_appends_total", "Appends that were refused or failed",
+              static_cast<double>(backend.latencies.failed_appends.load()));
+  out.histogram("append_duration_seconds", "From the arrival of an append to its reply",
+                backend.latencies.append);
+  out.histogram("flush_duration_seconds", "Writing and syncing a log", backend.latencies.flush);
+  out.begin(MetricType::Gauge, "connections", "Open connections")
+      .add(stat.connections(), {{.name = "protocol", .value = "lignum"}})
+      .add(static_cast<double>(backend.connections()), {{.name = "protocol", .value = "http"}});
+  out.gauge("disk_free_bytes", "Free space where the data is",
+            static_cast<double>(stat.disk_free_bytes()));
+  out.gauge("disk_full", "1 if appends are refused for lack of space", stat.disk_full() ? 1 : 0);
+  out.gauge("memory_resident_bytes", "Memory of the process",
+            static_cast<double>(stat.resident_bytes()));
+  out.gauge("clock_ahead_seconds", "The node's wall clock, compared with those of the other nodes",
+            static_cast<double>(stat.clock_ahead_us()) * kMicrosecond);
+  out.counter("cpu_seconds_total", "Processor time of the process",
+              static_cast<double>(stat.cpu_us()) * kMicrosecond);
+  add_rejections(out, backend.rejections);
+  add_pools(out, stat);
+  add_certificate(out, stat);
+  add_backups(out, stat);
+  add_groups(out, stat);
+  add_consumers(out, backend, exchange.caller(), stat);
+  return Reply{.type = "text/plain; version=0.0.4", .body = out.text()};
+}
+
+}  // namespace lignum::server::http

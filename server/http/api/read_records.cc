@@ -1,0 +1,428 @@
+#include "server/http/api/read_records.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/string.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/ingest/record_json.h"
+#include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/pattern_tail.h"
+#include "net/client/tail/reverse_tail.h"
+#include "net/client/tail/search_hint.h"
+#include "net/client/tail/stream_selector.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_query.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/http/authenticator.h"
+#include "server/http/backend.h"
+#include "server/http/exchange.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "storage/query/query.h"
+#include "storage/text/time_zone.h"
+#include "storage/text/utf8.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+std::vector<std::string> split(std::string_view names) {
+  std::vector<std::string> out;
+  while (!names.empty()) {
+    const std::string_view name = names.substr(0, names.find(','));
+    names.remove_prefix(std::min(names.size(), name.size() + 1));
+    if (!name.empty()) out.emplace_back(name);
+  }
+  return out;
+}
+
+Result<std::optional<TimeUs>> time_of(const Request& request, std::string_view name, TimeUs now) {
+  const auto text = request.parameter(name);
+  if (!text) return std::nullopt;
+  const auto zone = TimeZone::named(request.parameter("tz").value_or("UTC"));
+  if (!zone) return fail(Errc::kInvalidArgument, "tz: " + zone.error().message());
+  const auto time = parse_time(*text, now, *zone);
+  if (time) return *time;
+  return fail(Errc::kInvalidArgument, fmt::format("{}: {}", name, time.error().message()));
+}
+
+Result<void> set_shard(const Request& request, RecordWish& wish) {
+  TRY_ASSIGN(shard, request.number("shard"));
+  TRY_ASSIGN(from, request.number("from"));
+  if (from && !shard) {
+    return fail(Errc::kInvalidArgument,
+                "from is an offset of one shard; give shard, too, or use since for a time");
+  }
+  if (!shard) return {};
+  if (wish.names.size() != 1 || has_pattern(wish.names)) {
+    return fail(Errc::kInvalidArgument, "shard needs the name of one stream");
+  }
+  if (*shard > UINT32_MAX) {
+    return fail(Errc::kInvalidArgument, fmt::format("shard: {} is out of range", *shard));
+  }
+  wish.options.shard = ShardNumber(static_cast<std::uint32_t>(*shard));
+  if (from) wish.options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*from)};
+  return {};
+}
+
+// Exactly one parameter sets the start.
+Result<void> set_start(const Request& request, std::optional<TimeUs> since, RecordWish& wish) {
+  std::string after(request.header("last-event-id"));
+  if (after.empty()) after = request.parameter("after").value_or("");
+  TRY_ASSIGN(last, request.number("last"));
+  const int starts = (since ? 1 : 0) + (last ? 1 : 0) + (request.parameter("from") ? 1 : 0);
+  if (starts > 1) {
+    return fail(Errc::kInvalidArgument, "since, last and from all set the start; use one of them");
+  }
+  TailStart& start = wish.options.start;
+  if (!after.empty()) {
+    start = {.kind = TailStart::Kind::kCursor, .cursor = std::move(after)};
+  } else if (since) {
+    start = {.kind = TailStart::Kind::kTime, .time = *since};
+  } else if (last && *last > 0) {
+    start = {.kind = TailStart::Kind::kLast, .count = *last};
+  } else if (last || (wish.options.follow && starts == 0)) {
+    start = {.kind = TailStart::Kind::kLatest};
+  } else if (starts == 0) {
+    start = {.kind = TailStart::Kind::kEarliest};
+  }
+  return {};
+}
+
+Result<std::unique_ptr<Tail>> open_backwards(Client& client, RecordWish wish,
+                                             net::MemoryMeter& memory) {
+  TRY_ASSIGN(oldest, first_creation(client, wish.options.streams));
+  ReverseTail::Range range;
+  const TailStart& start = wish.options.start;
+  if (start.kind == TailStart::Kind::kTime) range.since = start.time;
+  if (start.kind == TailStart::Kind::kOffset) range.from = start.offset;
+  return std::make_unique<ReverseTail>(client, std::move(wish.options), range, oldest, memory);
+}
+
+}  // namespace
+
+Result<RecordWish> record_wish(const Request& request, TimeUs now, TimeOf by,
+                               net::MemoryMeter& memory) {
+  RecordWish wish{.names = split(request.path.at(2)), .options = {}};
+  if (wish.names.empty()) return fail(Errc::kInvalidArgument, "the address names no stream");
+  TailOptions& options = wish.options;
+  options.skip_gaps = true;
+  TRY_ASSIGN(follow, request.flag("follow"));
+  options.follow = follow;
+  TRY_ASSIGN(reverse, request.flag("reverse"));
+  wish.reverse = reverse;
+  TRY_ASSIGN(since, time_of(request, "since", now));
+  TRY_ASSIGN(until, time_of(request, "until", now));
+  TRY(set_shard(request, wish));
+  TRY(set_start(request, since, wish));
+  const bool resumes = options.start.kind == TailStart::Kind::kCursor;
+  TRY_ASSIGN(cursor, request.flag("cursor"));
+  if (reverse && (follow || cursor || resumes || request.parameter("last"))) {
+    return fail(Errc::kInvalidArgument,
+                "reverse shows what is there now; use it without follow, cursor, after and last");
+  }
+  std::string text = request.parameter("query").value_or("");
+  TRY(memory.add(query::Query::memory_bound(text)));
+  // What is wrong is told of the text that the caller wrote.
+  if (const auto valid = query::Query::parse(text); !valid) {
+    return fail(Errc::kInvalidArgument, "query: " + valid.error().message());
+  }
+  if (by == TimeOf::kAppend) {
+    options.until = until;
+  } else {
+    if (!text.empty() && (since || until)) text = "(" + text + ")";
+    options.start.by_event_time = since && !resumes;
+    if (since && !resumes) text += " " + since_text(*since);
+    if (until) text += " " + until_text(*until);
+  }
+  TRY_ASSIGN(wanted, query::Query::parse(text));
+  apply_query(wanted, options);
+  return wish;
+}
+
+Result<std::unique_ptr<Tail>> open_tail(Client& client, RecordWish wish, net::MemoryMeter& memory) {
+  const bool pattern = has_pattern(wish.names);
+  if (!pattern) {
+    wish.options.streams = wish.names;
+    std::ranges::sort(wish.options.streams);
+    const auto repeated = std::ranges::unique(wish.options.streams);
+    wish.options.streams.erase(repeated.begin(), repeated.end());
+  } else {
+    TRY_ASSIGN(chosen, chosen_streams(client, wish.names));
+    if (wish.options.start.kind == TailStart::Kind::kCursor) {
+      wish.options.start = start_after(wish.options.start.cursor, chosen);
+    }
+    if (wish.options.follow) {
+      TRY_ASSIGN(tail, PatternTail::open(client, wish.names, std::move(wish.options),
+                                         [](std::string_view /*line*/) {}));
+      return std::move(tail);
+    }
+    if (chosen.empty()) {
+      return fail(Errc::kNotFound,
+                  fmt::format("no stream matches '{}'", fmt::join(wish.names, ",")));
+    }
+    for (const auto& [name, id] : chosen) wish.options.streams.push_back(name);
+    wish.options.skip_deleted = are_all_patterns(wish.names);
+  }
+  if (wish.event_order) {
+    wish.event_order->memory = &memory;
+    return EventTimeTail::open(client, std::move(wish.options), *wish.event_order, wall_time());
+  }
+  if (wish.reverse) return open_backwards(client, std::move(wish), memory);
+  return client.tail(std::move(wish.options));
+}
+
+namespace {
+
+namespace json = boost::json;
+
+// Records that arrive together leave together.
+constexpr std::size_t kPieceBytes = std::size_t{64} << 10;
+// How often an idle reader looks whether its client is still there.
+constexpr std::chrono::milliseconds kIdleWait{250};
+// How often an idle client gets a sign of life, and its newest cursor.
+constexpr std::chrono::seconds kSignEvery{10};
+
+// The record as a JSON object, as text while that grows, and in a piece.
+std::size_t json_memory(const ReadRecord& record) {
+  const auto bytes_of = [](std::string_view text) {
+    constexpr std::size_t kMemberBytes = 64;
+    return kMemberBytes + text.size() + 3 * escaped_size(text);
+  };
+  const auto text_of = [](Bytes bytes) {
+    return std::string_view(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  };
+  std::size_t bytes =
+      bytes_of(text_of(record.value)) + bytes_of(text_of(record.key.value_or(Bytes())));
+  for (const FieldView& field : record.fields)
+    bytes += bytes_of(field.name) + bytes_of(field.value);
+  return bytes;
+}
+
+std::string gap_json(const Gap& gap) {
+  json::object out;
+  out["stream"] = gap.stream;
+  out["shard"] = gap.shard.value();
+  out["from"] = gap.from.value();
+  out["to"] = gap.to.value();
+  const std::string_view reason = errc_name(gap.reason);
+  out["reason"] = json::string(reason.data(), reason.size());
+  return json::serialize(out);
+}
+
+}  // namespace
+
+std::optional<std::string> unreadable_text(const Tail::Item& item) {
+  const auto* const gap = std::get_if<Gap>(&item);
+  if (gap == nullptr || gap->reason == Errc::kTrimmed) return std::nullopt;
+  return fmt::format("offsets {} to {} of {}/{} cannot be read", gap->from.value(),
+                     gap->to.value() - 1, gap->stream, gap->shard.value());
+}
+
+void RecordSender::run() {
+  exchange_.begin(options_.events ? "text/event-stream" : "application/x-ndjson");
+  // The client knows at once that it is connected, and where to resume if it loses the connection
+  // before the first record.
+  if (options_.events)
+    exchange_.write(fmt::format(": connected\nid: {}\n\n", tail_.short_cursor()));
+  while (!enough() && exchange_.is_open()) {
+    const auto item = tail_.next(piece_.empty() ? kIdleWait : std::chrono::milliseconds(0));
+    if (!item) return fail_with(item.error());
+    if (std::holds_alternative<Tail::End>(*item)) break;
+    if (const auto* record = std::get_if<ReadRecord>(&*item)) {
+      // The tail's cursor is past this record, so the records before it are not sent either.
+      if (const auto taken = take(*record); !taken) return refuse(taken.error());
+    } else if (const auto* gap = std::get_if<Gap>(&*item)) {
+      take(*gap);
+    } else {
+      rest(std::get<Tail::Idle>(*item));
+    }
+  }
+  flush(tail_.short_cursor());
+  if (options_.cursor) {
+    json::object line;
+    line["cursor"] = tail_.short_cursor();
+    exchange_.write(json::serialize(line) + "\n");
+  }
+  exchange_.end();
+}
+
+void RecordSender::take(const Gap& gap) {
+  if (!piece_.empty()) flush(cursor_before(gap));
+  tell("gap", gap_json(gap));
+  if (options_.events) return;
+  exchange_.write(fmt::format("{{\"gap\":{}}}\n", gap_json(gap)));
+}
+
+std::string RecordSender::cursor_before(const Gap& gap) const {
+  const std::string text = tail_.short_cursor();
+  const ShardKey shard{.stream = gap.stream_id, .shard = gap.shard};
+  if (net::is_time_cursor(text)) {
+    auto cursor = net::parse_time_cursor(text);
+    if (!cursor) return {};
+    cursor->positions[shard] = {.offset = gap.from};
+    return net::format_time_cursor(*cursor);
+  }
+  auto positions = net::parse_cursor(text);
+  if (!positions) return {};
+  (*positions)[shard] = {.offset = gap.from};
+  return net::format_cursor(*positions);
+}
+
+Result<void> RecordSender::take(const ReadRecord& record) {
+  TRY(options_.memory->scratch(json_memory(record)));
+  if (options_.events) piece_ += "data: ";
+  piece_ += json::serialize(ingest::json_record(record));
+  piece_ += '\n';
+  ++sent_;
+  if (piece_.size() >= kPieceBytes) flush(tail_.short_cursor());
+  return {};
+}
+
+void RecordSender::flush(std::string_view cursor) {
+  if (piece_.empty()) return;
+  // The browser resumes after the last event whose end it has seen.
+  if (options_.events) piece_ += fmt::format("id: {}\n\n", cursor);
+  exchange_.write(piece_);
+  piece_.clear();
+  if (piece_.capacity() > 4 * kPieceBytes) piece_.shrink_to_fit();
+  signed_at_ = std::chrono::steady_clock::now();
+}
+
+void RecordSender::tell(std::string_view event, std::string_view data) {
+  if (!options_.events) return;
+  exchange_.write(
+      fmt::format("event: {}\ndata: {}\nid: {}\n\n", event, data, tail_.short_cursor()));
+}
+
+void RecordSender::rest(const Tail::Idle& idle) {
+  flush(tail_.short_cursor());
+  if (idle.stalled.has_value() != stalled_) {
+    stalled_ = idle.stalled.has_value();
+    json::object reason;
+    reason["reason"] = nullptr;
+    if (idle.stalled) reason["reason"] = idle.stalled->message();
+    tell("waiting", json::serialize(reason));
+  }
+  const auto now = std::chrono::steady_clock::now();
+  if (!options_.events || now - signed_at_ < kSignEvery) return;
+  signed_at_ = now;
+  // An event without data only moves the cursor, past records that did not match.
+  exchange_.write(fmt::format(": idle\nid: {}\n\n", tail_.short_cursor()));
+}
+
+void RecordSender::refuse(const Error& error) {
+  const std::string body = reply_to(error).body;
+  exchange_.write(options_.events ? fmt::format("event: error\ndata: {}\n", body) : body);
+  options_.events ? exchange_.end() : exchange_.abort();
+}
+
+// Lines end without the last chunk, so that the client knows that something is missing.
+void RecordSender::fail_with(const Error& error) {
+  // A node that stops ends the connection, and the client connects to another one.
+  if (!exchange_.is_open()) return exchange_.abort();
+  // The tail's cursor may be past a record that there was no memory to filter.
+  if (error.code() == Errc::kOverloaded || error.code() == Errc::kTooLarge) return refuse(error);
+  flush(tail_.short_cursor());
+  const std::string body = reply_to(error).body;
+  if (!options_.events) {
+    exchange_.write(body);
+    return exchange_.abort();
+  }
+  tell("error", std::string_view(body).substr(0, body.size() - 1));
+  exchange_.end();
+}
+
+Replied give_search_hint(const Backend& backend, Exchange& exchange) {
+  const Request& request = exchange.request();
+  TRY(request.check_parameters({"query"}));
+  TRY_ASSIGN(wish, record_wish(request, 0, TimeOf::kAppend, backend.memory));
+  TRY_ASSIGN(query, query::Query::parse(request.parameter("query").value_or("")));
+  for (const std::string& name : wish.names) {
+    if (has_pattern({name})) continue;
+    TRY(backend.gate.check(exchange.caller(), {.right = Right::kRead, .name = name},
+                           Rules::kNewest));
+  }
+  TRY_ASSIGN(streams, chosen_streams(backend.client, wish.names));
+  // With a filter, the tail charges the memory to look into each record.
+  TailOptions where{.streams = {}, .filter = [](const ReadRecord&) { return true; }};
+  for (const auto& [name, id] : streams) where.streams.push_back(name);
+  const auto hint = search_hint(backend.client, where, query.asked_fields());
+  boost::json::object body;
+  body["hint"] = nullptr;
+  if (hint) body["hint"] = *hint;
+  return Reply{.body = boost::json::serialize(body) + "\n"};
+}
+
+TimeUs wall_time() {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
+}
+
+namespace {
+
+Result<void> set_order(const Request& request, RecordWish& wish) {
+  const std::string order = request.parameter("order").value_or("append-time");
+  if (order == "append-time") return {};
+  if (order != "event-time") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("order: '{}' must be append-time or event-time", order));
+  }
+  TRY_ASSIGN(cursor, request.flag("cursor"));
+  const bool resumes = wish.options.start.kind == TailStart::Kind::kCursor;
+  if (wish.options.follow || cursor || resumes || request.parameter("last")) {
+    return fail(Errc::kInvalidArgument,
+                "order=event-time needs a fixed range; use since, until, limit and reverse instead "
+                "of follow, cursor, after and last");
+  }
+  TRY_ASSIGN(limit, request.number("limit"));
+  wish.event_order = {.newest_first = wish.reverse, .limit = limit};
+  return {};
+}
+
+}  // namespace
+
+Replied read_records(const Backend& backend, Exchange& exchange) {
+  Request& request = exchange.request();
+  TRY(request.check_parameters({"query", "since", "until", "by", "last", "limit", "reverse",
+                                "order", "follow", "shard", "from", "cursor", "after", "tz"}));
+  const bool events = request.header("accept").contains("text/event-stream");
+  if (events && !request.parameter("follow")) request.parameters.emplace_back("follow", "true");
+  const std::string by = request.parameter("by").value_or("event");
+  if (by != "event" && by != "append") {
+    return fail(Errc::kInvalidArgument, fmt::format("by: '{}' must be event or append", by));
+  }
+  TRY_ASSIGN(wish, record_wish(request, wall_time(),
+                               by == "append" ? TimeOf::kAppend : TimeOf::kEvent, backend.memory));
+  TRY(set_order(request, wish));
+  TRY_ASSIGN(limit, request.number("limit"));
+  TRY_ASSIGN(cursor, request.flag("cursor"));
+  TRY_ASSIGN(tail, open_tail(backend.client, std::move(wish), backend.memory));
+  RecordSender(
+      exchange, *tail,
+      {.events = events, .cursor = cursor && !events, .limit = limit, .memory = &backend.memory})
+      .run();
+  return std::nullopt;
+}
+
+}  // namespace lignum::server::http

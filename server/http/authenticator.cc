@@ -1,0 +1,274 @@
+#include "server/http/authenticator.h"
+
+#include <fmt/format.h>
+#include <fnmatch.h>
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <cctype>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <future>
+#include <map>
+#include <memory>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/wire/budget.h"
+#include "net/wire/login.h"
+#include "net/wire/login_slots.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/mutex.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/group/router.h"
+#include "server/http/exchange.h"
+#include "server/http/request.h"
+#include "server/service/authorization.h"
+#include "server/settings/options.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+constexpr std::chrono::microseconds kConfirmWithin = std::chrono::seconds(5);
+
+// The words of access_table.cc are for `logctl`.
+constexpr const char* kLoginWanted =
+    "log in with the name and the key of a user, such as: curl --user NAME:KEY";
+
+// True if the header says that a proxy sends the request of another machine. Grafana names its
+// clients, also those on this machine.
+bool is_forwarded(const std::pair<std::string, std::string>& header) {
+  const auto& [name, value] = header;
+  if (name != "x-forwarded-for") {
+    return name == "forwarded" || name == "via" || name.starts_with("x-forwarded-");
+  }
+  return !std::ranges::all_of(value | std::views::split(','), [](const auto& part) {
+    const std::string_view address(part);
+    const std::size_t start = std::min(address.find_first_not_of(' '), address.size());
+    return is_loopback(address.substr(start));
+  });
+}
+
+// A proxy on this machine would let in everybody who reaches it.
+Result<void> check_proxy(const Request& request) {
+  if (std::ranges::none_of(request.headers, is_forwarded)) return {};
+  return fail(Errc::kPermissionDenied,
+              "a proxy has sent this request, and this cluster has no users yet: everybody could "
+              "do everything. Add a user first: logctl --token-file DATA-DIRECTORY/token users add "
+              "NAME --admin");
+}
+
+bool asks_for_status(const Request& request) {
+  using Path = std::vector<std::string>;
+  return request.path == Path{"metrics"} || request.path == Path{"readyz"} ||
+         request.path == Path{"v1", "cluster"};
+}
+
+bool has_body(const Request& request) {
+  const std::string_view length = request.header("content-length");
+  return (!length.empty() && length != "0") || !request.header("transfer-encoding").empty();
+}
+
+// Nothing if it is not base64.
+std::optional<std::string> decode(std::string_view text) {
+  std::string out(text.size(), '\0');
+  const int bytes = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(out.data()),
+                                    reinterpret_cast<const unsigned char*>(text.data()),
+                                    static_cast<int>(text.size()));
+  if (bytes < 0) return std::nullopt;
+  // Padding counts as zeros.
+  const std::size_t padding = text.size() - (text.find_last_not_of('=') + 1);
+  if (padding > static_cast<std::size_t>(bytes)) return std::nullopt;
+  out.resize(static_cast<std::size_t>(bytes) - padding);
+  return out;
+}
+
+bool is_word(std::string_view text, std::string_view word) {
+  return std::ranges::equal(text, word, [](unsigned char left, unsigned char right) {
+    return std::tolower(left) == std::tolower(right);
+  });
+}
+
+std::shared_ptr<const net::Login> make_login(std::string_view user, std::string_view key) {
+  return std::make_shared<const net::Login>(
+      net::Login{.user = std::string(user), .key = net::hash_key(key)});
+}
+
+}  // namespace
+
+Result<std::shared_ptr<const net::Login>> login_of(std::string_view authorization) {
+  if (authorization.empty()) return nullptr;
+  const std::string_view scheme = authorization.substr(0, authorization.find(' '));
+  std::string_view rest = authorization.substr(scheme.size());
+  rest.remove_prefix(std::min(rest.find_first_not_of(' '), rest.size()));
+  if (is_word(scheme, "bearer") && !rest.empty()) return make_login({}, rest);
+  const std::string text = is_word(scheme, "basic") ? decode(rest).value_or("") : "";
+  const std::size_t colon = text.find(':');
+  if (colon == std::string::npos) {
+    return fail(Errc::kUnauthenticated,
+                "the header Authorization must be Basic with the name and the key of a user, or "
+                "Bearer KEY");
+  }
+  return make_login(std::string_view(text).substr(0, colon),
+                    std::string_view(text).substr(colon + 1));
+}
+
+Result<void> Gate::admit(Exchange& exchange, Right right) const {
+  Result<void> admitted = check_head(exchange, right);
+  const Caller& caller = exchange.caller();
+  // The first test covers a change of the users since the check.
+  const bool has_account = (admitted && right != Right::kNothing) || !requires_login() ||
+                           acting_user(*node_.router.users(), caller) != nullptr;
+  using Direction = net::Account::Direction;
+  exchange.set_account(
+      {.name = has_account ? account_name(node_.router, caller) : "",
+       .direction = right == Right::kWrite ? Direction::kWrite : Direction::kRead});
+  return admitted;
+}
+
+void Gate::confirm(const Caller& caller, Error refusal, Decided confirmed) const {
+  // Shorter than the login deadline, so that the client still gets the reply.
+  constexpr std::int64_t kWithinUs = net::kLoginDeadline - net::kSecond;
+  confirm_refusal(
+      node_.router, caller, std::move(refusal), node_.router.now().monotonic_us + kWithinUs,
+      [] { return Result<void>(); }, std::move(confirmed));
+}
+
+bool Gate::requires_login() const {
+  return !check_access(*node_.router.users(), node_.access, Caller(), Right::kLogin, {});
+}
+
+Result<void> Gate::check_head(Exchange& exchange, Right right) const {
+  const Request& request = exchange.request();
+  auto login = login_of(request.header("authorization"));
+  if (login) exchange.set_login(*login);
+  // Strangers do not fill the node's memory, wherever they send a body to.
+  const bool is_public = right == Right::kNothing && !has_body(request);
+  if (!is_public) {
+    if (!login) return std::unexpected(login.error());
+    const Need need{.right = Right::kLogin, .status_only = asks_for_status(request)};
+    // First, because a node that has just started learns here that there are users.
+    TRY(check(exchange.caller(), need, Rules::kKnown));
+  }
+  const auto users = node_.router.users();
+  if (!is_public && users->empty() && !node_.access.insecure) TRY(check_proxy(request));
+  // A browser keeps logins by host name, so a rebinding page has none.
+  const bool serves_anybody = users->empty() || node_.access.insecure;
+  // Load balancers send probes under any name, and neither a probe nor the page has data.
+  if (serves_anybody && (!is_public || exchange.terms().loopback) &&
+      acting_user(*users, exchange.caller()) == nullptr) {
+    TRY(check_host(request));
+  }
+  // Before the request takes memory for its body, or the thread of a live tail.
+  if (right == Right::kWrite) return check_writer(request, exchange.caller());
+  return right == Right::kRead ? check_any_stream(exchange.caller(), right) : Result<void>();
+}
+
+Result<void> Gate::check_host(const Request& request) const {
+  const std::string_view host = request.header("host");
+  const std::string name(host.substr(0, host.find(':')));
+  const bool is_address =
+      name.starts_with('[') || name.find_first_not_of("0123456789.") == std::string::npos;
+  if (is_address) return {};
+  const auto matches = [&name](const std::string& pattern) {
+    return ::fnmatch(pattern.c_str(), name.c_str(), FNM_CASEFOLD) == 0;
+  };
+  if (matches("localhost") || matches("*.localhost") || std::ranges::any_of(host_names_, matches)) {
+    return {};
+  }
+  constexpr std::size_t kHostNameMax = 253;
+  return fail(Errc::kPermissionDenied,
+              fmt::format("this node serves clients without a login only under its own names, not "
+                          "as {}; add a user and log in, or add the name to the setting tls.names",
+                          name.substr(0, kHostNameMax)));
+}
+
+Result<void> Gate::check_writer(const Request& request, const Caller& caller) const {
+  constexpr std::size_t kNameAt = 2;
+  const bool names_stream = request.path.size() > kNameAt + 1 && request.path[1] == "streams";
+  if (names_stream) {
+    return check(caller, {.right = Right::kWrite, .name = request.path[kNameAt]}, Rules::kKnown);
+  }
+  // The body names the streams.
+  return check_any_stream(caller, Right::kWrite);
+}
+
+Result<void> Gate::check_any_stream(const Caller& caller, Right right) const {
+  const auto users = node_.router.users();
+  const User* const user = acting_user(*users, caller);
+  const auto grants = [right](const Rule& rule) {
+    return rule.right == right || rule.right == Right::kAdmin;
+  };
+  if (user == nullptr || std::ranges::any_of(user->rules, grants)) return {};
+  return fail(
+      Errc::kPermissionDenied,
+      fmt::format("user '{0}' may not {1} any stream; an administrator can allow it "
+                  "with: logctl users set {0} --{2} NAME",
+                  user->name, right == Right::kWrite ? "write to" : "read", right_name(right)));
+}
+
+Result<void> Gate::check(const Caller& caller, const Need& need, Rules rules) const {
+  const Router& router = node_.router;
+  Result<void> checked = check_need(router, node_.access, caller, need);
+  if (!checked && rules == Rules::kNewest) {
+    // Shared: the answer may come after the wait was given up.
+    const auto answer = std::make_shared<std::promise<Result<void>>>();
+    auto future = answer->get_future();
+    authorize(router, node_.access, caller, need,
+              router.now().monotonic_us + kConfirmWithin.count(),
+              [answer](Result<void> decided) { answer->set_value(std::move(decided)); });
+    if (future.wait_for(2 * kConfirmWithin) != std::future_status::ready) {
+      return fail(Errc::kUnavailable, "the rules of access cannot be looked up now");
+    }
+    try {
+      checked = future.get();
+    } catch (const std::future_error&) {
+      return fail(Errc::kUnavailable, "this node does not know who may use it yet");
+    }
+  }
+  const bool stranger = !checked && checked.error().code() == Errc::kUnauthenticated &&
+                        caller.login == nullptr && !router.users()->empty();
+  if (stranger) return fail(Errc::kUnauthenticated, kLoginWanted);
+  return checked;
+}
+
+std::string Gate::user_of(const Caller& caller) const {
+  return name_to_act_for(*node_.router.users(), caller);
+}
+
+Strangers::Visit::Visit(Strangers& strangers, std::string_view address)
+    : strangers_(strangers), host_(address.substr(0, address.rfind(':'))) {
+  if (host_.empty()) return;
+  const MutexLock lock(strangers_.mutex_);
+  auto& known = strangers_.by_host_;
+  if (known.size() < kMax || known.contains(host_)) ++known[host_].visits;
+}
+
+Strangers::Visit::~Visit() {
+  if (host_.empty()) return;
+  const MutexLock lock(strangers_.mutex_);
+  const auto found = strangers_.by_host_.find(host_);
+  if (found == strangers_.by_host_.end() || found->second.visits == 0) return;
+  --found->second.visits;
+  found->second.seen = Clock::now();
+}
+
+std::uint32_t Strangers::count() {
+  const auto since = Clock::now() - kRemembered;
+  const MutexLock lock(mutex_);
+  std::erase_if(by_host_, [since](const auto& known) {
+    return known.second.visits == 0 && known.second.seen < since;
+  });
+  return static_cast<std::uint32_t>(by_host_.size());
+}
+
+}  // namespace lignum::server::http

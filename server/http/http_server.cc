@@ -1,0 +1,574 @@
+#include "server/http/http_server.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <boost/asio/as_tuple.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <boost/beast/core/string_type.hpp>
+#include <boost/beast/http/error.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/string_body.hpp>
+#include <boost/system/error_code.hpp>
+#include <cctype>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <expected>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "net/tls/tls_server.h"
+#include "net/wire/budget.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "server/access/caller.h"
+#include "server/http/connection.h"
+#include "server/http/exchange.h"
+#include "server/http/request.h"
+#include "server/http/transport.h"
+#include "server/http/worker_pool.h"
+#include "server/settings/options.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+namespace asio = boost::asio;
+namespace beast = boost::beast;
+using Parser = beast::http::request_parser<beast::http::string_body>;
+using boost::asio::ip::tcp;
+using Clock = Connection::Clock;
+
+// How long a connection may be silent before its first request, between requests and within one.
+constexpr std::chrono::seconds kFirstRequestMax{10};
+constexpr std::chrono::seconds kIdleMax{75};
+constexpr std::chrono::seconds kSilenceMax{30};
+// Live tails seldom end, so one waits only long enough to replace its predecessor.
+constexpr std::chrono::seconds kFollowWaitMax{1};
+// How often a waiting request checks that its client is still there.
+constexpr std::chrono::seconds kCheckClientEvery{1};
+// Longer than Application::confirm() takes, unless a lane hangs.
+constexpr std::chrono::seconds kConfirmMax{10};
+constexpr std::size_t kCallerNameMax = 100;
+// A head is read in small pieces, so that little of the body arrives before it has memory.
+constexpr std::size_t kHeadPieceBytes = 2048;
+// Thousands of tiny headers would take milliseconds of the I/O thread for each request.
+constexpr std::ptrdiff_t kHeadLinesMax = 256;
+// The memory of a parsed header, parameter or path segment, besides its text.
+constexpr std::size_t kFieldBytes = 128;
+// A chunked body has no announced size. It waits for this part of the memory pool (2 MiB by
+// default), returns what it does not need, and takes more without waiting.
+constexpr std::size_t kChunkedBodiesPerPool = 128;
+// A refused client has so long to read why.
+constexpr std::chrono::seconds kLinger{1};
+
+constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
+
+std::string_view view_of(beast::string_view text) { return {text.data(), text.size()}; }
+
+std::string lower(std::string_view text) {
+  std::string out(text);
+  std::ranges::transform(out, out.begin(), [](unsigned char c) { return std::tolower(c); });
+  return out;
+}
+
+// "https://Logs.example:443" and "logs.example" have the same authority.
+std::string authority_of(std::string_view text) {
+  if (const std::size_t scheme = text.find("://"); scheme != std::string_view::npos) {
+    text.remove_prefix(scheme + 3);
+  }
+  if (text.ends_with(":443") || text.ends_with(":80")) text = text.substr(0, text.rfind(':'));
+  return lower(text);
+}
+
+// Any web page can have a browser send requests to this machine, with the login that the browser
+// keeps. Only pages of this door may; others may link to the page, which needs no login. Requests
+// without these headers, such as those for images of older browsers, are GET and change nothing.
+Result<void> check_origin(const Request& request) {
+  const bool is_page = request.path.size() == 1 && request.path.front().empty();
+  const std::string_view site = request.header("sec-fetch-site");
+  if (site == "cross-site" && !is_page) {
+    return fail(Errc::kPermissionDenied, "pages of other sites may not use this server");
+  }
+  const std::string_view origin = request.header("origin");
+  // A proxy may have replaced Host. Pages cannot set Sec-Fetch-Site, and those of other origins
+  // cannot add X-Forwarded-Host without a preflight request, which is refused.
+  if (origin.empty() || site == "same-origin") return {};
+  for (const std::string_view name : {"host", "x-forwarded-host"}) {
+    if (origin.contains("://") && authority_of(origin) == authority_of(request.header(name))) {
+      return {};
+    }
+  }
+  return fail(Errc::kPermissionDenied,
+              fmt::format("pages of {} may not use this server; if that is the address of a proxy, "
+                          "it must pass on the header Host, with the port",
+                          origin));
+}
+
+Caller caller_of(const tcp::socket& socket) {
+  boost::system::error_code error;
+  const tcp::endpoint peer = socket.remote_endpoint(error);
+  if (error) return {};
+  return {.address = fmt::format("{}:{}", peer.address().to_string(), peer.port()),
+          .local = peer.address().is_loopback() ||
+                   peer.address() == socket.local_endpoint(error).address()};
+}
+
+// Passes `input` to the parser, and erases what it has consumed.
+Result<void> parse(Parser& parser, std::string& input) {
+  if (input.empty()) return {};
+  boost::system::error_code error;
+  input.erase(0, parser.put(asio::buffer(input), error));
+  if (!error || error == beast::http::error::need_more) return {};
+  if (error == beast::http::error::body_limit) {
+    return fail(Errc::kTooLarge, fmt::format("the body is larger than {} bytes; send it in parts",
+                                             HttpDoor::kBodyBytesMax));
+  }
+  return fail(Errc::kInvalidArgument, fmt::format("this is no valid HTTP: {}", error.message()));
+}
+
+// Moves the head from the parser to the request.
+Result<void> take_head(Parser& parser, Request& request) {
+  request.method = view_of(parser.get().method_string());
+  for (const auto& field : parser.get()) {
+    request.headers.emplace_back(lower(view_of(field.name_string())), view_of(field.value()));
+  }
+  parser.get().clear();
+  TRY(set_target(request, view_of(parser.get().target())));
+  return check_origin(request);
+}
+
+// Makes room for `more` bytes of a chunked body, whose capacity `memory` covers.
+Result<void> extend_body(std::string& body, std::size_t more, net::Grant& memory) {
+  const std::size_t needed = std::min(body.size() + more, HttpDoor::kBodyBytesMax);
+  if (needed <= body.capacity()) return {};
+  const std::size_t capacity = std::max(2 * body.capacity(), needed);
+  // Both buffers exist while the bytes are copied.
+  const std::size_t peak = body.capacity() + capacity;
+  if (peak > memory.units()) TRY(memory.grow(peak - memory.units()));
+  body.reserve(capacity);
+  return {};
+}
+
+std::unexpected<Error> connection_lost() {
+  return fail(Errc::kCancelled, "the connection is closed");
+}
+
+// What the connections of a server share.
+struct ServerState {
+  const HttpDoorOptions options;
+  const net::Budgets budgets;
+  Application& application;
+  const bool loopback = is_loopback(options.host);
+  std::shared_ptr<TaskQueue> tasks{};
+  std::atomic<bool> stopping = false;
+  std::atomic<std::size_t> connections = 0;
+  Workers workers{budgets.workers.options().units + budgets.follows.options().units};
+};
+
+// Serves the requests of one connection, one after the other, on the I/O thread.
+class HttpSession {
+ public:
+  HttpSession(ServerState& server, std::shared_ptr<Connection> connection, Caller caller)
+      : server_(server), connection_(std::move(connection)), caller_(std::move(caller)) {
+    ++server_.connections;
+  }
+  ~HttpSession() { --server_.connections; }
+  HttpSession(const HttpSession&) = delete;
+  HttpSession& operator=(const HttpSession&) = delete;
+
+  static asio::awaitable<void> run(std::unique_ptr<HttpSession> self) {
+    Connection& connection = *self->connection_;
+    const std::string& address = self->caller_.address;
+    if (self->server_.application.requires_login() ||
+        !connection.charge_to(address.substr(0, address.rfind(':')))) {
+      connection.clear_account();
+    }
+    // True while the connection can serve another request.
+    Result<bool> open = co_await self->choose_protocol();
+    for (auto patience = kFirstRequestMax; open && *open; patience = kIdleMax) {
+      open = co_await self->serve_request(Clock::now() + patience);
+      self->parser_.reset();
+      self->exchange_.reset();
+    }
+    // An error leaves a part of the request unread, so the connection ends with the reply.
+    const bool refuses = !open && open.error().code() != Errc::kCancelled;
+    if (refuses) {
+      self->begin_exchange({.chunks = false, .keep_alive = false});
+      co_await self->send_reply(reply_to(open.error()));
+    }
+    co_await connection.close(refuses ? kLinger : std::chrono::seconds(0));
+  }
+
+ private:
+  // The first byte tells whether the client encrypts.
+  asio::awaitable<Result<bool>> choose_protocol() {
+    constexpr char kTlsHandshake = 0x16;
+    const HttpDoorOptions& options = server_.options;
+    if (options.tls == nullptr) co_return true;
+    const std::optional<char> first = co_await connection_->peek(Clock::now() + kFirstRequestMax);
+    if (!first) co_return false;
+    caller_.encrypted = *first == kTlsHandshake;
+    if (caller_.encrypted) connection_->start_tls(options.tls->accept());
+    if (caller_.encrypted || options.plain_text) co_return true;
+    co_return fail(Errc::kInvalidArgument,
+                   "this node takes only encrypted requests: write https://");
+  }
+
+  // Returns true if the connection can serve another request. The caller replies to an error.
+  asio::awaitable<Result<bool>> serve_request(Clock::time_point head_deadline) {
+    Result<void> step = co_await read_head(head_deadline);
+    if (!step) co_return std::unexpected(step.error());
+    begin_exchange({.chunks = parser_->get().version() >= 11, .keep_alive = parser_->keep_alive()});
+    step = take_head(*parser_, exchange_->request());
+    if (step) step = co_await admit();
+    const Result<void> assigned = assign_connection();
+    const Result<void> charged = charge_head();
+    if (!charged) co_return std::unexpected(charged.error());
+    // Probes are answered even if the account has no connection left.
+    std::optional<Reply> reply;
+    if (step) reply = server_.application.serve_inline(*exchange_);
+    if (reply && !parser_->is_done()) {
+      co_return fail(Errc::kInvalidArgument, "a request for this address must not have a body");
+    }
+    if (reply) co_return co_await send_reply(*std::move(reply));
+    if (!assigned) co_return std::unexpected(assigned.error());
+    if (step) step = co_await read_body_and_serve();
+    if (step) co_return exchange_->is_reusable();
+    const bool unread = parser_ && !parser_->is_done();
+    if (unread || step.error().code() == Errc::kCancelled) co_return std::unexpected(step.error());
+    co_return co_await send_reply(reply_to(step.error()));
+  }
+
+  asio::awaitable<Result<void>> read_head(Clock::time_point deadline) {
+    parser_ = std::make_unique<Parser>();
+    parser_->header_limit(HttpDoor::kHeaderBytesMax);
+    parser_->body_limit(HttpDoor::kBodyBytesMax);
+    std::string& input = connection_->input();
+    head_bytes_ = 0;
+    std::ptrdiff_t lines = 0;
+    while (true) {
+      const std::size_t before = input.size();
+      lines += std::ranges::count(input, '\n');
+      Result<void> step = parse(*parser_, input);
+      head_bytes_ += before - input.size();
+      const std::ptrdiff_t unparsed_lines = std::ranges::count(input, '\n');
+      lines -= unparsed_lines;
+      if (step && lines + (parser_->is_header_done() ? 0 : unparsed_lines) > kHeadLinesMax) {
+        step = fail(
+            Errc::kTooLarge,
+            fmt::format("the request has too many headers; the limit is {} lines", kHeadLinesMax));
+      }
+      // Older versions of Beast apply their limit to each call.
+      if (step && head_bytes_ > HttpDoor::kHeaderBytesMax) {
+        step = fail(Errc::kInvalidArgument, "this is no valid HTTP: header limit exceeded");
+      }
+      if (!step || parser_->is_header_done()) co_return step;
+      step = charge_head();
+      if (!step) co_return step;
+      // The parser scans an incomplete head again for each piece.
+      const std::size_t piece = std::max(kHeadPieceBytes, input.size());
+      const bool received = co_await connection_->receive(piece, deadline);
+      if (!received) co_return connection_lost();
+    }
+  }
+
+  void begin_exchange(Exchange::Terms terms) {
+    terms.loopback = server_.loopback;
+    terms.tls = connection_->tls();
+    terms.caller = caller_;
+    if (parser_) {
+      terms.caller.name = view_of(parser_->get()["User-Agent"]).substr(0, kCallerNameMax);
+    }
+    exchange_ =
+        std::make_unique<Exchange>(connection_->socket(), Request(), terms, server_.stopping);
+  }
+
+  // A connection belongs to the account of its latest request.
+  Result<void> assign_connection() {
+    const std::string& name = exchange_->account().name;
+    if (!name.empty()) return connection_->charge_to(name);
+    if (server_.application.requires_login()) connection_->clear_account();
+    return {};
+  }
+
+  Result<void> charge_head() {
+    auto fields =
+        static_cast<std::size_t>(std::distance(parser_->get().begin(), parser_->get().end()));
+    if (exchange_) {
+      const Request& request = exchange_->request();
+      fields += request.headers.size() + request.parameters.size() + request.path.size();
+    }
+    return connection_->charge_head(2 * head_bytes_ + fields * kFieldBytes);
+  }
+
+  asio::awaitable<Result<void>> admit() {
+    Application& application = server_.application;
+    Result<void> admitted = application.admit(*exchange_);
+    if (admitted) co_return admitted;
+    const Result<void> charged = charge_head();
+    if (!charged) co_return charged;
+    // The users that this node knows may be out of date, so the request gets a second chance.
+    const auto answer = std::make_shared<std::optional<Result<void>>>();
+    application.confirm(
+        *exchange_, admitted.error(),
+        [answer, tasks = server_.tasks, wake = connection_->waker()](Result<void> current) {
+          tasks->post([answer, current = std::move(current)] { *answer = current; });
+          wake();
+        });
+    co_await connection_->wait_until([&answer] { return answer->has_value(); },
+                                     Clock::now() + kConfirmMax);
+    admitted =
+        answer->value_or(fail(Errc::kUnavailable, "the rules of access cannot be looked up now"));
+    if (admitted) admitted = application.admit(*exchange_);
+    if (!admitted) application.on_refusal(*exchange_, admitted.error());
+    co_return admitted;
+  }
+
+  asio::awaitable<Result<void>> read_body_and_serve() {
+    const Clock::time_point begun = Clock::now();
+    Result<void> step = co_await acquire_body_memory(begun + HttpDoor::kWaitMax);
+    // The time for sending the body does not count.
+    Clock::duration wait_max = HttpDoor::kWaitMax - (Clock::now() - begun);
+    if (step) step = co_await read_body();
+    if (!step) co_return step;
+    if (parser_->chunked()) settle_chunked_body();
+    exchange_->request().body = std::move(parser_->get().body());
+    parser_.reset();
+    const bool follows = server_.application.follows(exchange_->request());
+    if (follows) wait_max = std::min<Clock::duration>(wait_max, kFollowWaitMax);
+    const net::Budget& pool = follows ? server_.budgets.follows : server_.budgets.workers;
+    const Result<net::Grant> thread = co_await acquire(pool, 1, Clock::now() + wait_max);
+    if (!thread) co_return std::unexpected(thread.error());
+    co_return co_await run_handler();
+  }
+
+  // The memory that the request should hold for a body of this size.
+  [[nodiscard]] std::size_t memory_for(std::size_t body_bytes) const {
+    if (exchange_->account().direction != net::Account::Direction::kWrite) return body_bytes;
+    return memory_estimate(exchange_->request(), body_bytes,
+                           server_.budgets.memory.largest_grant());
+  }
+
+  // Now that the size of a chunked body is known, the grant becomes that of any other body.
+  void settle_chunked_body() {
+    std::string& body = parser_->get().body();
+    body.shrink_to_fit();
+    net::Grant& memory = exchange_->memory();
+    const std::size_t wanted = memory_for(body.size());
+    if (wanted <= memory.units()) return memory.shrink(memory.units() - wanted);
+    static_cast<void>(memory.grow_up_to(wanted - memory.units()));
+  }
+
+  asio::awaitable<Result<void>> acquire_body_memory(Clock::time_point deadline) {
+    const net::Budget& pool = server_.budgets.memory;
+    // Without a body there is nothing to wait for.
+    Result<net::Grant> memory = pool.try_acquire(exchange_->account(), 0);
+    if (!parser_->is_done()) {
+      const std::size_t bytes = parser_->chunked()
+                                    ? pool.options().units / kChunkedBodiesPerPool
+                                    : memory_for(parser_->content_length().value_or(0));
+      memory = co_await acquire(pool, bytes, deadline);
+    }
+    if (!memory) co_return std::unexpected(memory.error());
+    exchange_->memory() = *std::move(memory);
+    co_return Result<void>();
+  }
+
+  // Waits for units of a pool, without a thread.
+  asio::awaitable<Result<net::Grant>> acquire(net::Budget pool, std::size_t units,
+                                              Clock::time_point deadline) {
+    Result<net::Grant> grant = pool.acquire(exchange_->account(), units, connection_->waker());
+    while (grant && !grant->ready()) {
+      const bool ready =
+          co_await connection_->wait_until([&grant] { return grant->ready(); },
+                                           std::min(deadline, Clock::now() + kCheckClientEvery));
+      if (ready) break;
+      // A client that has given up sends the request again, and this copy would be a duplicate.
+      if (!exchange_->is_open()) co_return connection_lost();
+      if (Clock::now() >= deadline) co_return std::unexpected(pool.exhausted());
+    }
+    co_return grant;
+  }
+
+  asio::awaitable<Result<void>> read_body() {
+    if (parser_->is_done()) co_return Result<void>();
+    if (lower(exchange_->request().header("expect")) == "100-continue") {
+      co_await connection_->send("HTTP/1.1 100 Continue\r\n\r\n", Clock::now() + kSilenceMax);
+    }
+    parser_->eager(true);
+    while (true) {
+      const Result<void> parsed = parse_body();
+      if (!parsed || parser_->is_done()) co_return parsed;
+      const bool received =
+          co_await connection_->receive(Transport::kPieceBytes, Clock::now() + kSilenceMax);
+      if (!received) co_return connection_lost();
+    }
+  }
+
+  Result<void> parse_body() {
+    std::string& input = connection_->input();
+    if (parser_->chunked()) {
+      TRY(extend_body(parser_->get().body(), input.size(), exchange_->memory()));
+    }
+    TRY(parse(*parser_, input));
+    // The parser consumes a chunk header or the trailer only when it is complete.
+    if (input.size() > HttpDoor::kHeaderBytesMax) {
+      return fail(Errc::kInvalidArgument, "this is no valid HTTP: a chunk header is too long");
+    }
+    return charge_head();
+  }
+
+  // The socket belongs to the worker until it has replied.
+  asio::awaitable<Result<void>> run_handler() {
+    std::atomic<bool> done = false;
+    Workers::Task task = [this, &done, wake = connection_->waker()] {
+      try {
+        server_.application.serve(*exchange_);
+      } catch (const std::exception& error) {
+        const Error failed(Errc::kInternal, fmt::format("the request failed: {}", error.what()));
+        if (!exchange_->has_begun()) exchange_->reply(reply_to(failed));
+      }
+      done = true;
+      wake();
+    };
+    if (!server_.workers.submit(task)) {
+      co_return fail(Errc::kUnavailable, "this node cannot start a thread for the request");
+    }
+    // Only a connection without an account can be evicted, so nothing ends this wait early.
+    const bool ended =
+        co_await connection_->wait_until([&done] { return done.load(); }, Clock::time_point::max());
+    CHECK(ended);
+    co_return Result<void>();
+  }
+
+  // Replies from the I/O thread. Returns true if the connection can serve another request.
+  asio::awaitable<bool> send_reply(Reply reply) {
+    const Clock::time_point deadline = Clock::now() + kSilenceMax;
+    const bool has_body = exchange_->request().method != "HEAD";
+    std::string head = exchange_->head_of(reply);
+    if (has_body) head += reply.body;
+    bool sent = co_await connection_->send(head, deadline);
+    if (sent && has_body) sent = co_await connection_->send(reply.static_body, deadline);
+    co_return sent && exchange_->terms().keep_alive;
+  }
+
+  ServerState& server_;
+  const std::shared_ptr<Connection> connection_;
+  Caller caller_;
+  // Of the current request. The exchange has the grant for the body, so it is destroyed last.
+  std::unique_ptr<Exchange> exchange_;
+  std::unique_ptr<Parser> parser_;
+  std::size_t head_bytes_ = 0;
+};
+
+}  // namespace
+
+class HttpDoor::Impl {
+ public:
+  Impl(HttpDoorOptions options, net::Budgets budgets, Application& application)
+      : server_{.options = std::move(options),
+                .budgets = std::move(budgets),
+                .application = application} {
+    server_.tasks = std::make_shared<TaskQueue>(io_);
+  }
+
+  Result<void> start() {
+    const HttpDoorOptions& options = server_.options;
+    boost::system::error_code error;
+    const auto found =
+        tcp::resolver(io_).resolve(options.host == "localhost" ? "127.0.0.1" : options.host,
+                                   std::to_string(options.port), tcp::resolver::passive, error);
+    const tcp::endpoint endpoint = error ? tcp::endpoint() : found.begin()->endpoint();
+    if (!error) acceptor_.open(endpoint.protocol(), error);
+    if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
+    if (!error) acceptor_.non_blocking(true, error);
+    if (!error) acceptor_.bind(endpoint, error);
+    if (!error) acceptor_.listen(asio::socket_base::max_listen_connections, error);
+    if (error) {
+      return fail(Errc::kUnavailable, fmt::format("cannot serve HTTP on {}:{}: {}", options.host,
+                                                  options.port, error.message()));
+    }
+    port_ = acceptor_.local_endpoint().port();
+    asio::co_spawn(io_, accept(), asio::detached);
+    thread_ = std::thread([this] { io_.run(); });
+    return {};
+  }
+
+  void begin_stop() { server_.stopping = true; }
+
+  void stop() {
+    begin_stop();
+    server_.workers.stop();
+    server_.tasks->close();
+    io_.stop();
+    if (thread_.joinable()) thread_.join();
+  }
+
+  [[nodiscard]] std::uint16_t port() const { return port_; }
+  [[nodiscard]] std::size_t connections() const { return server_.connections; }
+
+ private:
+  // Every connection is accepted: the login slots and the connection pool bound their number.
+  asio::awaitable<void> accept() {
+    while (true) {
+      auto [error, socket] = co_await acceptor_.async_accept(kAwait);
+      if (error) {
+        // Out of descriptors. Clients wait in the backlog until others have left.
+        asio::steady_timer pause(io_, std::chrono::milliseconds(100));
+        co_await pause.async_wait(kAwait);
+        continue;
+      }
+      // Each wait lets all connections run once. A new client must not need thousands of these
+      // rounds to get through the backlog.
+      constexpr int kAcceptedAtOnceMax = 16;
+      for (int accepted = 1; !error; ++accepted) {
+        serve(std::move(socket));
+        if (accepted == kAcceptedAtOnceMax) break;
+        socket = acceptor_.accept(error);
+      }
+    }
+  }
+
+  void serve(tcp::socket socket) {
+    Caller caller = caller_of(socket);
+    if (caller.address.empty()) return;
+    auto connection =
+        std::make_shared<Connection>(std::move(socket), server_.budgets, server_.tasks);
+    auto session = std::make_unique<HttpSession>(server_, std::move(connection), std::move(caller));
+    asio::co_spawn(io_, HttpSession::run(std::move(session)), asio::detached);
+  }
+
+  // Outlives io_, whose destructor destroys the sessions.
+  ServerState server_;
+  std::uint16_t port_ = 0;
+  asio::io_context io_{1};
+  tcp::acceptor acceptor_{io_};
+  std::thread thread_;
+};
+
+HttpDoor::HttpDoor(HttpDoorOptions options, net::Budgets budgets, Application& application)
+    : impl_(std::make_unique<Impl>(std::move(options), std::move(budgets), application)) {}
+HttpDoor::~HttpDoor() { stop(); }
+Result<void> HttpDoor::start() { return impl_->start(); }
+std::uint16_t HttpDoor::port() const { return impl_->port(); }
+void HttpDoor::begin_stop() { impl_->begin_stop(); }
+void HttpDoor::stop() { impl_->stop(); }
+std::size_t HttpDoor::connections() const { return impl_->connections(); }
+
+}  // namespace lignum::server::http

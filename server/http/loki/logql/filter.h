@@ -1,0 +1,111 @@
+#pragma once
+
+// The selectors, line filters and label filters of LogQL: how they are read, how they apply to one
+// line, and how they are written in the query language of the nodes (docs/query.md).
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "server/http/loki/logql/ip_matcher.h"
+#include "server/http/loki/logql/labels.h"
+#include "server/http/loki/logql/lexer.h"
+
+namespace re2 {
+class RE2;
+}
+
+namespace lignum::server::http {
+
+// Compiles an RE2 expression. The error names the position of `in`.
+[[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(LogqlScanner& in,
+                                                                    const std::string& expression);
+// The same without a position. Charges `memory` until the request ends, for the program and for the
+// states that it caches while it runs.
+[[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_regex(const std::string& expression,
+                                                                    net::MemoryMeter& memory);
+
+// A condition for the nodes that holds for no record.
+inline constexpr std::string_view kNoRecord = "(_time:<@0 AND _time:>=@0)";
+
+// The part of a filter that the nodes can apply.
+struct Pushdown {
+  // Holds for every record that passes the filter. It can be joined with others by AND or OR
+  // without further parentheses. Empty: holds for all records.
+  std::string condition;
+  // It holds for no other record, so the filter need not run again.
+  bool exact = false;
+};
+
+// |= "a" or "b", !~ "c", |> "<_> d", != ip("10.0.0.0/8"). Sees the line, never the labels.
+class LineFilter {
+ public:
+  // Reads what follows `symbol`, which is one of |= != |~ !~ |> !>. kInvalidArgument if it is not
+  // understood.
+  [[nodiscard]] static Result<LineFilter> read(LogqlScanner& in, std::string_view symbol);
+
+  [[nodiscard]] bool passes(std::string_view line) const;
+  // Valid only if no earlier stage has changed the line.
+  [[nodiscard]] Pushdown pushdown() const;
+
+ private:
+  // A substring, unless one of the other members is set.
+  struct Alternative {
+    std::string text = {};
+    std::shared_ptr<const re2::RE2> regex = nullptr;
+    std::optional<AddressRange> addresses = std::nullopt;
+    // The literal text around each <_>. Only the first and the last may be empty.
+    std::vector<std::string> literals = {};
+  };
+  [[nodiscard]] static Result<Alternative> read_alternative(LogqlScanner& in, char kind);
+
+  std::vector<Alternative> alternatives_;
+  bool excludes_ = false;
+};
+
+// status >= 500 and (host="web1" or duration > 10s)
+struct LabelFilter {
+  enum class Kind : std::uint8_t { kText, kPattern, kNumber, kAddress, kAll, kAny };
+  Kind kind = Kind::kAll;
+
+  // Of one comparison.
+  std::string label = {};
+  // One of = == != =~ !~ > >= < <=
+  std::string_view comparison = {};
+  std::string text = {};
+  std::shared_ptr<const re2::RE2> pattern = nullptr;
+  double number = 0;
+  LogqlUnit unit = LogqlUnit::kNone;
+  std::optional<AddressRange> addresses = std::nullopt;
+
+  // kAll and kAny: at least two.
+  std::vector<LabelFilter> parts = {};
+
+  [[nodiscard]] bool excludes() const { return comparison.starts_with('!'); }
+  [[nodiscard]] bool is_matcher() const { return kind == Kind::kText || kind == Kind::kPattern; }
+  // True if a comparison is about this label.
+  [[nodiscard]] bool asks_for(std::string_view name) const;
+
+  // A missing label is an empty text, and fails every other comparison. A value that is not a
+  // number of the right unit passes a numeric comparison, which then sets __error__.
+  [[nodiscard]] bool passes(LokiLabels& labels) const;
+  // Valid only if no earlier stage has changed the labels.
+  [[nodiscard]] Pushdown pushdown() const;
+};
+
+// Reads one comparison with a string, as in a selector. kInvalidArgument for anything else.
+[[nodiscard]] Result<LabelFilter> read_matcher(LogqlScanner& in);
+// Reads comparisons with `and`, `or`, commas, spaces and parentheses between them. kInvalidArgument
+// if they are not understood.
+[[nodiscard]] Result<LabelFilter> read_label_filter(LogqlScanner& in);
+
+// Returns the name that stands for exactly this label of a record in a query. Returns nothing for
+// the stream, the level, and labels whose value only the pipeline knows.
+[[nodiscard]] std::optional<std::string> field_of_label(std::string_view label);
+
+}  // namespace lignum::server::http

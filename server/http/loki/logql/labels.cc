@@ -1,0 +1,92 @@
+#include "server/http/loki/logql/labels.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "storage/format/level.h"
+#include "storage/query/labels.h"
+
+namespace lignum::server::http {
+
+std::string label_name(std::string_view field) { return query::label_name(field); }
+
+Result<void> LokiLabels::reserve(std::size_t bytes) const {
+  // A stage may copy all of them.
+  return memory_->scratch(2 * bytes_ + bytes);
+}
+
+bool LokiLabels::count(std::string_view name, std::string_view value) {
+  bytes_ += sizeof(LokiLabel) + name.size() + value.size();
+  return reserve(0).has_value();
+}
+
+LokiLabels::LokiLabels(const ReadRecord& record, net::MemoryMeter& memory)
+    : memory_(&memory), bytes_(record.value.size()) {
+  add("stream", record.stream, LokiLabel::Origin::kStream);
+  if (record.level) add("level", level_name(*record.level), LokiLabel::Origin::kRecord);
+  add("detected_level", record.level ? level_name(*record.level) : kUnknownLevel,
+      LokiLabel::Origin::kRecord);
+  for (const FieldView& field : record.fields) {
+    add(label_name(field.name), field.value, LokiLabel::Origin::kRecord);
+  }
+}
+
+const LokiLabel* LokiLabels::find(std::string_view name) const {
+  const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
+  return found == labels_.end() ? nullptr : &*found;
+}
+
+void LokiLabels::add(std::string_view name, std::string_view value, LokiLabel::Origin origin) {
+  std::string free(name);
+  while (find(free) != nullptr) free += kExtractedSuffix;
+  if (!count(free, value)) return;
+  labels_.push_back({.name = std::move(free), .value = std::string(value), .origin = origin});
+}
+
+std::string_view LokiLabels::get(std::string_view name) const {
+  const LokiLabel* const label = find(name);
+  return label == nullptr ? std::string_view() : std::string_view(label->value);
+}
+
+void LokiLabels::set(std::string_view name, std::string value) {
+  if (!count(name, value)) return;
+  const auto found = std::ranges::find(labels_, name, &LokiLabel::name);
+  LokiLabel& label =
+      found != labels_.end() ? *found : labels_.emplace_back(LokiLabel{.name = std::string(name)});
+  label.value = std::move(value);
+  label.origin = LokiLabel::Origin::kParsed;
+}
+
+std::string LokiLabels::extracted_name(std::string name) const {
+  // The level was often found in the same line, and is written differently there.
+  if (is_level_label(name)) return name;
+  for (const LokiLabel* known = find(name);
+       known != nullptr && known->origin != LokiLabel::Origin::kParsed; known = find(name)) {
+    name += kExtractedSuffix;
+  }
+  return name;
+}
+
+void LokiLabels::set_found(std::string name, std::string value) {
+  name = extracted_name(std::move(name));
+  const LokiLabel* const known = find(name);
+  if (known == nullptr || known->origin != LokiLabel::Origin::kParsed) set(name, std::move(value));
+}
+
+void LokiLabels::set_error(std::string_view kind, std::string details) {
+  set(kErrorLabel, std::string(kind));
+  set(kErrorDetailsLabel, std::move(details));
+}
+
+void LokiLabels::erase(std::string_view name) {
+  std::erase_if(labels_, [name](const LokiLabel& label) { return label.name == name; });
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,270 @@
+#include "server/http/loki/logql/log_query.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <re2/re2.h>
+#include <re2/stringpiece.h>
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/loki/logql/filter.h"
+#include "server/http/loki/logql/labels.h"
+#include "server/http/loki/logql/lexer.h"
+#include "server/http/loki/logql/logql.h"
+#include "server/http/loki/logql/metric_expr.h"
+#include "server/http/loki/logql/parsers.h"
+#include "server/http/loki/logql/stages.h"
+#include "storage/query/match_guard.h"
+#include "storage/query/query.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+// A pattern for fnmatch(3) that matches at least the names that the regular expression matches.
+// Nothing for expressions with more than literal text and dots.
+std::optional<std::string> shell_pattern(std::string_view expression) {
+  std::string pattern;
+  while (!expression.empty()) {
+    const char c = expression.front();
+    const bool repeats = expression.starts_with(".*") || expression.starts_with(".+");
+    const bool escaped =
+        c == '\\' && expression.size() > 1 && std::string_view(".-_").contains(expression[1]);
+    if (escaped) {
+      pattern += expression[1];
+    } else if (c == '.') {
+      pattern += repeats ? '*' : '?';
+    } else if (std::string_view("\\*+?()[]{}|^$").contains(c)) {
+      return std::nullopt;
+    } else {
+      pattern += c;
+    }
+    expression.remove_prefix(escaped || repeats ? 2 : 1);
+  }
+  return pattern;
+}
+
+// For (app|web-.*), which Grafana writes for several values. Empty if only the regular expression
+// itself can tell.
+std::vector<std::string> shell_patterns(std::string_view expression) {
+  if (expression.starts_with('(') && expression.ends_with(')')) {
+    expression = expression.substr(1, expression.size() - 2);
+  }
+  std::vector<std::string> patterns;
+  while (true) {
+    const std::size_t end = std::min(expression.find('|'), expression.size());
+    auto pattern = shell_pattern(expression.substr(0, end));
+    if (!pattern) return {};
+    patterns.push_back(*std::move(pattern));
+    if (end == expression.size()) return patterns;
+    expression.remove_prefix(end + 1);
+  }
+}
+
+// Adds a condition for the label `stream`. `comparison` is one of = != =~ !~. kInvalidArgument if
+// `value` should be a regular expression and is not one.
+Result<void> add_stream_condition(std::string_view comparison, std::string_view value,
+                                  LokiQuery& query, net::MemoryMeter& memory) {
+  const bool is_pattern = comparison.ends_with('~');
+  const bool excludes = comparison.starts_with('!');
+  const std::string text = is_pattern
+                               ? std::string(value)
+                               : re2::RE2::QuoteMeta(re2::StringPiece(value.data(), value.size()));
+  TRY_ASSIGN(pattern, compile_regex(text, memory));
+  query.stream_conditions.push_back({.pattern = std::move(pattern), .excludes = excludes});
+  if (excludes || !query.streams.empty()) return {};
+  query.streams = is_pattern ? shell_patterns(value) : std::vector{std::string(value)};
+  return {};
+}
+
+// [5m] or `offset 5m`, without the syntax around the duration.
+std::optional<TimeUs> take_duration(LogqlScanner& in) {
+  constexpr double kCentury = 100 * 31536000.0;
+  const auto seconds = duration_literal(in.take_number());
+  if (!seconds || std::abs(*seconds) > kCentury) return std::nullopt;
+  return std::llround(*seconds * 1e6);
+}
+
+}  // namespace
+
+Result<void> LogqlLines::read() {
+  std::size_t open = 0;
+  while (in_.take("(")) ++open;
+  TRY(read_selector());
+  while (true) {
+    const std::string_view filter = in_.take_one({"|=", "|~", "|>", "!=", "!~", "!>"});
+    if (!filter.empty()) {
+      TRY(read_line_filter(filter));
+    } else if (in_.take("|")) {
+      TRY(read_pipe());
+    } else if (found_.range == 0 && in_.take("[")) {
+      TRY(read_range());
+    } else if (open > 0 && in_.take(")")) {
+      --open;
+    } else {
+      break;
+    }
+  }
+  if (open > 0) return in_.refuse("a ')' comes here");
+  found_.lines.query = fmt::format("{}", fmt::join(conditions_, " AND "));
+  // Also for the tail, which parses it again.
+  TRY(in_.memory().add(query::Query::memory_bound(found_.lines.query)));
+  const auto query = query::Query::parse(found_.lines.query);
+  // A tail refuses level filters that contradict each other; in Loki they select nothing.
+  if (query && query->levels() == 0) found_.lines.query = kNoRecord;
+  if (query) return {};
+  return fail(Errc::kInvalidArgument,
+              "the LogQL has too many conditions, or one that a query cannot have: " +
+                  query.error().message());
+}
+
+Result<void> LogqlLines::read_selector() {
+  if (!in_.take("{")) return in_.refuse("a selector comes here, such as {stream=\"app\"}");
+  std::map<std::string, std::string> equal;
+  while (!in_.take("}")) {
+    TRY_ASSIGN(filter, read_matcher(in_));
+    const auto [label, is_new] = equal.try_emplace(filter.label, filter.text);
+    if (!is_new || filter.kind != LabelFilter::Kind::kText || filter.excludes()) {
+      label->second.clear();
+    }
+    TRY(add(std::move(filter)));
+    if (!in_.take(",") && !in_.sees("}")) return in_.refuse("a ',' or '}' comes here");
+  }
+  for (const auto& [name, value] : equal) {
+    if (!value.empty()) found_.selector_labels.emplace_back(name, value);
+  }
+  return {};
+}
+
+// What follows a '['.
+Result<void> LogqlLines::read_range() {
+  constexpr TimeUs kMillisecond = 1000;
+  const auto range = take_duration(in_);
+  if (!range || *range < kMillisecond || !in_.take("]")) {
+    return in_.refuse("a range from 1ms to 100y comes here, such as [5m]");
+  }
+  found_.range = *range;
+  if (!in_.take_word("offset")) return {};
+  const auto offset = take_duration(in_);
+  if (!offset) return in_.refuse("a duration of at most 100y comes here, as in 'offset 1h'");
+  found_.offset = *offset;
+  return {};
+}
+
+Result<void> LogqlLines::read_line_filter(std::string_view symbol) {
+  if (!found_.unwrap.empty()) return in_.refuse("only label filters may follow 'unwrap'");
+  TRY_ASSIGN(filter, LineFilter::read(in_, symbol));
+  if (!line_changed_ && push_down(filter.pushdown())) return {};
+  found_.lines.stages.emplace_back(
+      [filter = std::move(filter)](const LokiRow& row) { return filter.passes(row.line); });
+  return {};
+}
+
+// What follows a '|'.
+Result<void> LogqlLines::read_pipe() {
+  if (in_.take_word("unwrap")) return read_unwrap();
+  TRY_ASSIGN(stage, read_stage(in_));
+  if (!stage.run) {
+    TRY_ASSIGN(filter, read_label_filter(in_));
+    found_.filters_errors = found_.filters_errors || filter.asks_for(kErrorLabel);
+    found_.filters_labels = found_.filters_labels || labels_changed_ || !filter.pushdown().exact;
+    return add(std::move(filter));
+  }
+  if (!found_.unwrap.empty()) return in_.refuse("only label filters may follow 'unwrap'");
+  // Grafana adds this to the query of its chart, and without a stage the nodes can count.
+  if (stage.only_drops_errors && found_.lines.stages.empty()) return {};
+  labels_changed_ = true;
+  line_changed_ = line_changed_ || stage.changes_line;
+  found_.lines.stages.push_back(std::move(stage.run));
+  return {};
+}
+
+// status, duration(took), bytes(size)
+Result<void> LogqlLines::read_unwrap() {
+  if (!found_.unwrap.empty()) return in_.refuse("there is one 'unwrap' already");
+  auto name = in_.take_label();
+  LogqlUnit unit = LogqlUnit::kNone;
+  if (name && in_.take("(")) {
+    if (*name != "bytes" && *name != "duration" && *name != "duration_seconds") {
+      return in_.refuse("only duration(), duration_seconds() and bytes() are known here");
+    }
+    unit = *name == "bytes" ? LogqlUnit::kBytes : LogqlUnit::kSeconds;
+    name = in_.take_label();
+    if (!in_.take(")")) name = std::nullopt;
+  }
+  if (!name) return in_.refuse("a label comes here, as in '| unwrap took'");
+  found_.unwrap = *name;
+  found_.lines.stages.emplace_back([unwrap = *name, unit](LokiRow& row) {
+    const LokiLabel* const label = row.labels.find(unwrap);
+    if (label == nullptr || label->value.empty()) return false;
+    const auto number = measure(label->value, unit);
+    row.number = number.value_or(0);
+    if (!number) row.labels.set_error(kUnwrapError, not_measurable(*label, unit));
+    return true;
+  });
+  return {};
+}
+
+Result<void> LogqlLines::add(LabelFilter filter) {
+  // The streams are known before anything is read.
+  if (!labels_changed_ && filter.label == "stream" && filter.is_matcher()) {
+    return add_stream_condition(filter.comparison, filter.text, found_.lines, in_.memory());
+  }
+  if (!labels_changed_ && push_down(filter.pushdown())) return {};
+  // Only a stage can set an error.
+  if (LokiLabels none;
+      is_error_label(filter.label) && found_.lines.stages.empty() && filter.passes(none)) {
+    return {};
+  }
+  found_.lines.stages.emplace_back(
+      [filter = std::move(filter)](LokiRow& row) { return filter.passes(row.labels); });
+  return {};
+}
+
+bool LogqlLines::push_down(Pushdown pushdown) {
+  if (!pushdown.condition.empty()) conditions_.push_back(std::move(pushdown.condition));
+  return pushdown.exact;
+}
+
+bool StreamCondition::names(std::string_view stream) const {
+  return query::regex_matches(*pattern, stream, query::RegexScope::kWholeText);
+}
+
+bool LokiQuery::selects(std::string_view stream) const {
+  return std::ranges::all_of(stream_conditions, [stream](const StreamCondition& condition) {
+    return condition.names(stream) != condition.excludes;
+  });
+}
+
+void LokiQuery::look_into_fields(std::span<const std::string> existing) {
+  std::erase_if(stream_conditions, [&](const StreamCondition& condition) {
+    // Every record has a stream, so {stream!=""} is true.
+    const bool names_one =
+        condition.names("") ||
+        std::ranges::any_of(existing, [&](const auto& name) { return condition.names(name); });
+    if (names_one) return false;
+    if (!condition.excludes) streams.clear();
+    // The name still counts: the stream may be created while its records are followed.
+    stages.insert(stages.begin(), [condition](const LokiRow& row) {
+      const bool found = condition.names(row.labels.get("stream")) ||
+                         condition.names(row.labels.get("stream_extracted"));
+      return found != condition.excludes;
+    });
+    return true;
+  });
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,44 @@
+#pragma once
+
+// Reads the part of LogQL that selects lines: {stream="app"} |= "text" | json | status >= 500
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "server/http/loki/logql/filter.h"
+#include "server/http/loki/logql/lexer.h"
+#include "server/http/loki/logql/metric_expr.h"
+
+namespace lignum::server::http {
+
+// Reads one log query, and decides for each filter whether the nodes or the pipeline apply it.
+class LogqlLines {
+ public:
+  // Both outlive this object.
+  LogqlLines(LogqlScanner& in, LogRange& found) : in_(in), found_(found) {}
+
+  // Fills `found`, including a range and `unwrap` if the text has them. Call it once.
+  // kInvalidArgument if any part is not understood.
+  [[nodiscard]] Result<void> read();
+
+ private:
+  [[nodiscard]] Result<void> read_selector();
+  [[nodiscard]] Result<void> read_range();
+  [[nodiscard]] Result<void> read_line_filter(std::string_view symbol);
+  [[nodiscard]] Result<void> read_pipe();
+  [[nodiscard]] Result<void> read_unwrap();
+  [[nodiscard]] Result<void> add(LabelFilter filter);
+  // Returns false if the pipeline still has to apply the filter.
+  [[nodiscard]] bool push_down(Pushdown pushdown);
+
+  LogqlScanner& in_;
+  LogRange& found_;
+  std::vector<std::string> conditions_;
+  // The labels, or the line, are no longer those of the record.
+  bool labels_changed_ = false;
+  bool line_changed_ = false;
+};
+
+}  // namespace lignum::server::http

@@ -1,0 +1,172 @@
+#pragma once
+
+// The syntax tree of a LogQL metric query. read_logql() builds it and evaluation.h computes
+// it. https://grafana.com/docs/loki/latest/query/metric_queries/
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/types.h"
+#include "server/http/loki/logql/logql.h"
+
+namespace re2 {
+class RE2;
+}
+
+namespace lignum::server::http {
+
+// The labels of a series: names and values, sorted by name. No value is empty.
+using SeriesLabels = std::vector<std::pair<std::string, std::string>>;
+
+// The value of __error__ if `unwrap` cannot convert its label.
+inline constexpr std::string_view kUnwrapError = "SampleExtractionErr";
+
+// by (a, b) and without (a, b); also on (a, b) and ignoring (a, b).
+struct LokiGrouping {
+  std::vector<std::string> labels;
+  // All labels but these.
+  bool without = false;
+
+  [[nodiscard]] bool keeps(std::string_view label) const;
+};
+
+// {app="shop"} | logfmt | unwrap took [5m] offset 1h
+struct LogRange {
+  LokiQuery lines;
+  // A point at time t covers the event times in (t - offset - range, t - offset]. The range is 0 if
+  // the text has none; the offset may be negative.
+  TimeUs range = 0;
+  TimeUs offset = 0;
+  // The label that the stages convert into LokiRow::number. Empty without `unwrap`.
+  std::string unwrap;
+  // The labels to which the selector gives one value.
+  SeriesLabels selector_labels;
+  // The pipeline has a label filter, and one that names __error__.
+  bool filters_labels = false;
+  bool filters_errors = false;
+};
+
+struct RangeAggregation {
+  // Those from kSum on need `unwrap`.
+  enum class Function : std::uint8_t {
+    kCount,      // count_over_time
+    kAbsent,     // absent_over_time
+    kRate,       // rate: lines per second, or with `unwrap` the sum of the numbers per second
+    kBytes,      // bytes_over_time
+    kBytesRate,  // bytes_rate
+    kSum,        // sum_over_time, and so on
+    kAverage,
+    kMin,
+    kMax,
+    kFirst,
+    kLast,
+    kVariance,
+    kDeviation,
+    kQuantile,
+    kRateCounter,  // rate_counter
+  };
+  Function function = Function::kCount;
+  LogRange source;
+  double quantile = 0;
+  // Its own grouping, or that of a `sum` around it. Nothing: one series for each set of labels.
+  std::optional<LokiGrouping> by;
+};
+
+// A number, or vector(number).
+struct MetricConstant {
+  double value = 0;
+  // One series without labels, instead of a scalar.
+  bool is_vector = false;
+};
+
+struct VectorAggregation {
+  enum class Kind : std::uint8_t {
+    kSum,
+    kMin,
+    kMax,
+    kAverage,
+    kCount,
+    kVariance,
+    kDeviation,
+    // These four select and order series, which keep their labels.
+    kTop,
+    kBottom,
+    kSort,
+    kSortDescending,
+  };
+  Kind kind = Kind::kSum;
+  LokiGrouping by;
+  // The k of kTop and kBottom.
+  std::size_t series_max = 0;
+};
+
+struct BinaryOperation {
+  enum class Operator : std::uint8_t {
+    kOr,
+    kAnd,
+    kUnless,
+    kEqual,
+    kNotEqual,
+    kGreater,
+    kGreaterOrEqual,
+    kLess,
+    kLessOrEqual,
+    kAdd,
+    kSubtract,
+    kMultiply,
+    kDivide,
+    kModulo,
+    kPower,
+  };
+  // The side on which several series may match one of the other side.
+  enum class Many : std::uint8_t { kNeither, kLeft, kRight };
+
+  Operator op = Operator::kAdd;
+  // `bool`: a comparison yields 0 or 1 instead of dropping series.
+  bool returns_bool = false;
+  // The labels in which two series must agree.
+  LokiGrouping matching = {.labels = {}, .without = true};
+  Many many = Many::kNeither;
+  // group_left (a, b): the labels that are copied from the other side.
+  std::vector<std::string> included = {};
+
+  [[nodiscard]] bool is_set_operation() const { return op <= Operator::kUnless; }
+  [[nodiscard]] bool is_comparison() const {
+    return !is_set_operation() && op <= Operator::kLessOrEqual;
+  }
+  // Not for a set operation. A comparison yields 0 or 1, and a division by 0 NaN, as in Loki.
+  [[nodiscard]] double apply(double left, double right) const;
+};
+
+// label_replace(..., destination, replacement, source, pattern)
+struct LabelReplacement {
+  std::string destination;
+  std::string replacement;
+  std::string source;
+  std::shared_ptr<const re2::RE2> pattern;
+};
+
+struct MetricExpression {
+  std::variant<MetricConstant, RangeAggregation, VectorAggregation, BinaryOperation,
+               LabelReplacement>
+      node;
+  // Two for a BinaryOperation, at most one of them a scalar; one for a VectorAggregation and a
+  // LabelReplacement, never a scalar.
+  std::vector<MetricExpression> operands = {};
+
+  // The value, if the expression is only a number.
+  [[nodiscard]] std::optional<double> scalar() const {
+    const auto* const constant = std::get_if<MetricConstant>(&node);
+    if (constant == nullptr || constant->is_vector) return std::nullopt;
+    return constant->value;
+  }
+};
+
+}  // namespace lignum::server::http

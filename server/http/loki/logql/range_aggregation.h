@@ -1,0 +1,154 @@
+#pragma once
+
+// Computes one range aggregation of LogQL, such as rate(...[5m]), from lines in any order.
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/loki/logql/labels.h"
+#include "server/http/loki/logql/metric_expr.h"
+
+namespace lignum::server::http {
+
+// The times at which a metric query is evaluated: start, start + step, and so on up to and
+// including end. start <= end and step > 0.
+struct MetricSteps {
+  TimeUs start = 0;
+  TimeUs end = 0;
+  TimeUs step = 1;
+
+  [[nodiscard]] std::size_t points() const {
+    return static_cast<std::size_t>((end - start) / step) + 1;
+  }
+  [[nodiscard]] TimeUs time_of(std::size_t point) const {
+    return start + static_cast<TimeUs>(point) * step;
+  }
+};
+
+// A query that needs more is refused; no answer is ever truncated.
+struct MetricLimits {
+  // Of one series, as in Loki.
+  std::size_t points_max = 11'000;
+  // Is charged for the labels, samples and points of all parts of the query, until the request
+  // ends.
+  net::MemoryMeter* memory = &net::MemoryMeter::unlimited();
+  // A sample is visited once for each point whose range has it. Counts and bytes need no visits.
+  std::uint64_t visits_max = 2'000'000'000;
+};
+
+// The value of one series at one point. Equal labels have the same address.
+struct MetricSample {
+  const SeriesLabels* labels = nullptr;
+  double value = 0;
+};
+// The series that have a value at one point.
+using MetricVector = std::vector<MetricSample>;
+// One for each point.
+using MetricMatrix = std::vector<MetricVector>;
+
+// Owns the label sets of one query, and enforces its limits. Used by one thread. Its methods fail
+// with kInvalidArgument when a limit is exceeded, or as MemoryMeter::add().
+class MetricArena {
+ public:
+  explicit MetricArena(const MetricLimits& limits) : limits_(limits) {}
+
+  // Returns the only copy of these labels, which lives as long as the arena.
+  [[nodiscard]] Result<const SeriesLabels*> intern(SeriesLabels labels);
+  [[nodiscard]] Result<void> charge_memory(std::size_t bytes);
+  [[nodiscard]] Result<void> charge_visits(std::size_t samples);
+  [[nodiscard]] net::MemoryMeter& memory() const { return *limits_.memory; }
+
+ private:
+  const MetricLimits limits_;
+  std::set<SeriesLabels> labels_;
+  std::uint64_t visits_ = 0;
+};
+
+// The count, sum, extremes and variance of some numbers.
+struct NumberSummary {
+  double count = 0;
+  double sum = 0;
+  // NaN only if all numbers are.
+  double least = 0;
+  double most = 0;
+  // The sum of the squared distances from the mean.
+  double squares = 0;
+
+  [[nodiscard]] static NumberSummary of(double number) {
+    return {.count = 1, .sum = number, .least = number, .most = number};
+  }
+  void merge(const NumberSummary& other);
+};
+
+// The samples of one range aggregation. Used by one thread.
+//
+// The edges of all ranges cut time into slices, and the lines of a slice belong to the same points.
+// So a series keeps one summary for each slice, and its size does not depend on the number of
+// lines. Only quantile_over_time and rate_counter keep every number.
+class RangeSamples {
+ public:
+  // `aggregation` and `arena` outlive this object.
+  RangeSamples(const RangeAggregation& aggregation, const MetricSteps& steps, MetricArena& arena);
+
+  // Adds a record that matches the `query` of the aggregation, after running the stages of `lines`.
+  // kInvalidArgument if the line ends up with an error that the query does not handle, or if a
+  // limit is exceeded.
+  [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record);
+  // Adds a number of lines with these labels. Only for functions that count lines.
+  [[nodiscard]] Result<void> add(TimeUs time, const LokiLabels& labels, std::uint64_t lines);
+  // A series has no value at a point whose range has none of its lines. Call it once.
+  [[nodiscard]] Result<MetricMatrix> finish();
+
+ private:
+  struct TimedNumber {
+    TimeUs time = 0;
+    // Orders the lines of one moment.
+    std::uint64_t arrival = 0;
+    double value = 0;
+
+    [[nodiscard]] std::pair<TimeUs, std::uint64_t> order() const { return {time, arrival}; }
+  };
+  struct Slice {
+    // Its lines belong to the points [begin, end).
+    std::size_t begin = 0;
+    std::size_t end = 0;
+    NumberSummary summary = {};
+    // For first_over_time or last_over_time.
+    TimedNumber chosen = {};
+  };
+  struct Series {
+    // By begin + end, which grows with time.
+    std::map<std::size_t, Slice> slices;
+    std::vector<TimedNumber> numbers;
+  };
+
+  [[nodiscard]] Slice slice_at(TimeUs time) const;
+  [[nodiscard]] SeriesLabels labels_of(const LokiLabels& labels) const;
+  [[nodiscard]] Result<void> check_error(const LokiLabels& labels) const;
+  [[nodiscard]] Result<void> insert(const LokiLabels& labels, const Slice& slice);
+  [[nodiscard]] Result<void> add_points(const SeriesLabels* labels, Series series,
+                                        MetricMatrix& matrix);
+  [[nodiscard]] double value_of(std::span<const Slice> window) const;
+  [[nodiscard]] double value_of(std::span<const TimedNumber> window, std::size_t point) const;
+
+  const RangeAggregation& aggregation_;
+  const MetricSteps steps_;
+  MetricArena& arena_;
+  // The range in seconds for the rates, else 1.
+  const double divisor_;
+  const bool keeps_numbers_;
+  const bool needs_fields_;
+  std::map<const SeriesLabels*, Series> series_;
+  std::uint64_t arrivals_ = 0;
+};
+
+}  // namespace lignum::server::http

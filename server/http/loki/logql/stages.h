@@ -1,0 +1,45 @@
+#pragma once
+
+// What a LogQL pipeline does with a line: it finds labels in it, or changes it.
+//
+//   | json                | json user="request.user.id", first="hosts[0]"
+//   | logfmt              | logfmt status, code="status"
+//   | pattern "<ip> - <_> \"<method> <path>\""
+//   | regexp "(?P<status>\\d+) ms"
+//   | unpack
+//   | line_format "{{.status}} {{.path}}"
+//   | label_format code=status, where="{{.method}} {{.path}}"
+//   | drop a, b="x"       | keep a, b           | decolorize
+
+#include <cstddef>
+#include <functional>
+#include <string>
+
+#include "raft/base/error.h"
+#include "server/http/loki/logql/labels.h"
+#include "server/http/loki/logql/lexer.h"
+
+namespace lignum::server::http {
+
+struct LokiRow {
+  std::string line;
+  LokiLabels labels;
+  // Of all texts that templates have made for this row. Each stage could multiply them.
+  std::size_t formatted_bytes = 0;
+  // Set by `| unwrap`.
+  double number = 0;
+};
+
+struct LokiStage {
+  // Returns false if the line does not belong to the result. Empty if there is no such stage.
+  std::function<bool(LokiRow&)> run = nullptr;
+  bool changes_line = false;
+  // It is `drop __error__`, which does nothing unless an earlier stage can fail.
+  bool only_drops_errors = false;
+};
+
+// Reads a stage after its '|'. Empty if a filter for labels comes here. kInvalidArgument if the
+// stage is not understood.
+[[nodiscard]] Result<LokiStage> read_stage(LogqlScanner& in);
+
+}  // namespace lignum::server::http

@@ -1,0 +1,52 @@
+#pragma once
+
+// The templates of line_format and label_format: a part of Go's text/template, with Loki's
+// functions for text and numbers. docs/logql.md lists them.
+// https://grafana.com/docs/loki/latest/query/template_functions/
+
+#include <re2/re2.h>
+#include <re2/stringpiece.h>
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "server/http/loki/logql/labels.h"
+
+namespace lignum::server::http {
+
+// The most text that templates make for one line, or label_replace for one label.
+inline constexpr std::size_t kFormattedBytesMax = std::size_t{4} << 20;
+
+struct TemplateNode;
+
+// A parsed template. Immutable; copies share the tree.
+class LogqlTemplate {
+ public:
+  // kInvalidArgument names the function or action that is not supported.
+  [[nodiscard]] static Result<LogqlTemplate> parse(std::string_view text, net::MemoryMeter& memory);
+
+  // Adds the size of the result to `formatted_bytes`. kInvalidArgument if that then exceeds
+  // kFormattedBytesMax, or if a function fails for these labels. Also fails as
+  // LokiLabels::reserve().
+  [[nodiscard]] Result<std::string> render(std::string_view line, const LokiLabels& labels,
+                                           std::size_t& formatted_bytes) const;
+
+ private:
+  std::shared_ptr<const TemplateNode> root_;
+};
+
+// Appends `text` to `out`, with $1, ${1}, $name and ${name} replaced by the groups of a match of
+// `pattern`, and $$ by $, as Go's Regexp.Expand does. kInvalidArgument if `out` grows beyond
+// kFormattedBytesMax. `reserve` is told each new size of `out`, and may refuse it.
+[[nodiscard]] Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
+                                         std::span<const re2::StringPiece> groups,
+                                         const std::function<Result<void>(std::size_t)>& reserve,
+                                         std::string& out);
+
+}  // namespace lignum::server::http

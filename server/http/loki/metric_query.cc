@@ -1,0 +1,150 @@
+#include "server/http/loki/metric_query.h"
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <numeric>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/tail/tail_query.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/api/read_records.h"
+#include "server/http/backend.h"
+#include "server/http/exchange.h"
+#include "server/http/loki/logql/evaluation.h"
+#include "server/http/loki/logql/filter.h"
+#include "server/http/loki/logql/labels.h"
+#include "server/http/loki/logql/logql.h"
+#include "server/http/loki/logql/metric_expr.h"
+#include "server/http/loki/logql/range_aggregation.h"
+#include "server/http/loki/range_query.h"
+#include "server/http/loki/replies.h"
+#include "storage/query/labels.h"
+
+namespace lignum::server::http {
+
+namespace {
+
+// Returns how the nodes can count the lines of an aggregation: in intervals that no range cuts, and
+// by the labels of its series. Returns nothing if it needs the lines themselves.
+std::optional<CountBy> count_plan(const RangeAggregation& aggregation, const MetricSteps& steps) {
+  constexpr TimeUs kIntervalsMax = 50'000;
+  const bool counts_lines = aggregation.function <= RangeAggregation::Function::kRate;
+  if (!counts_lines || !aggregation.by || aggregation.by->without) return std::nullopt;
+  const TimeUs range = aggregation.source.range;
+  const TimeUs interval = steps.points() == 1 ? range : std::gcd(range, steps.step);
+  if ((steps.end - steps.start + range) / interval > kIntervalsMax) return std::nullopt;
+  // A point is the last moment of an interval.
+  const TimeUs origin = (steps.start - aggregation.source.offset + 1) % interval;
+  CountBy by{.interval = interval, .origin = origin < 0 ? origin + interval : origin};
+  for (const std::string& label : aggregation.by->labels) {
+    by.level = by.level || is_level_label(label);
+    if (label == "stream" || is_level_label(label)) continue;
+    auto field = field_of_label(label);
+    if (!field || !by.second_field.empty()) return std::nullopt;
+    if (*field != by.field) (by.field.empty() ? by.field : by.second_field) = *std::move(field);
+  }
+  return by;
+}
+
+Result<void> add_counts(const CountBy& by, const Counts& counts, RangeSamples& samples) {
+  for (const auto& [group, lines] : counts.records) {
+    std::vector<FieldView> fields;
+    const auto add_field = [&](std::string_view name, const std::optional<std::string>& value) {
+      if (value)
+        fields.push_back({.name = name.substr(query::kLabelPrefix.size()), .value = *value});
+    };
+    add_field(by.field, group.value);
+    add_field(by.second_field, group.second_value);
+    const ReadRecord any{.stream = counts.stream, .level = group.level, .fields = fields};
+    TRY(samples.add(group.time, LokiLabels(any), lines));
+  }
+  return {};
+}
+
+// Reads the lines of the range aggregations of one request, or has the nodes count them.
+class LokiSampler {
+ public:
+  // The references outlive it.
+  LokiSampler(Client& client, Exchange& exchange, const MetricSteps& steps,
+              std::set<std::string>& warnings)
+      : client_(client), exchange_(exchange), steps_(steps), warnings_(warnings) {}
+
+  Result<void> add(const RangeAggregation& aggregation, RangeSamples& samples) {
+    const LogRange& source = aggregation.source;
+    // An offset or a long range may reach back before 1970.
+    const LokiRange range{
+        .start = std::max<TimeUs>(0, steps_.start - source.offset - source.range + 1),
+        .end = std::max<TimeUs>(0, steps_.end - source.offset + 1)};
+    TRY_ASSIGN(query, resolved(source.lines));
+    const auto by = query.stages.empty() ? count_plan(aggregation, steps_) : std::nullopt;
+    if (!by) {
+      return visit(query, range, by, [&](const Tail::Item& item) {
+        const auto* const record = std::get_if<ReadRecord>(&item);
+        return record == nullptr ? Result<void>() : samples.add(query, *record);
+      });
+    }
+    return visit(query, range, by, [&](const Tail::Item& item) {
+      return add_counts(*by, counts_in(*by, item), samples);
+    });
+  }
+
+ private:
+  Result<LokiQuery> resolved(LokiQuery query) {
+    if (query.stream_conditions.empty()) return query;
+    if (existing_.empty()) {
+      TRY_ASSIGN(streams, client_.list_streams());
+      for (auto& stream : streams) existing_.push_back(std::move(stream.name));
+    }
+    query.look_into_fields(existing_);
+    return query;
+  }
+
+  Result<void> visit(const LokiQuery& query, const LokiRange& range,
+                     const std::optional<CountBy>& by,
+                     const std::function<Result<void>(const Tail::Item&)>& take) {
+    constexpr std::chrono::milliseconds kWait{250};
+    TRY_ASSIGN(tail, open_loki_tail(client_, query, range, {.count = by}));
+    while (tail != nullptr) {
+      if (!exchange_.is_open()) {
+        return fail(Errc::kUnavailable,
+                    "the node stopped before all lines were counted; ask another node");
+      }
+      TRY_ASSIGN(item, tail->next(kWait));
+      if (std::holds_alternative<Tail::End>(item)) break;
+      if (auto text = unreadable_text(item)) warnings_.insert(*std::move(text));
+      TRY(take(item));
+    }
+    return {};
+  }
+
+  Client& client_;
+  Exchange& exchange_;
+  const MetricSteps steps_;
+  std::set<std::string>& warnings_;
+  // The names of all streams, once a query needs them.
+  std::vector<std::string> existing_;
+};
+
+}  // namespace
+
+Result<std::vector<LokiSeries>> loki_metric(const Backend& backend, Exchange& exchange,
+                                            const LokiQuery& query, const LokiRange& range,
+                                            TimeUs step, std::set<std::string>& warnings) {
+  CHECK(query.metric != nullptr);
+  const MetricSteps steps{.start = range.start, .end = range.end, .step = step};
+  LokiSampler sampler(backend.client, exchange, steps, warnings);
+  return evaluate_metric(*query.metric, steps, std::bind_front(&LokiSampler::add, &sampler),
+                         {.memory = &backend.memory});
+}
+
+}  // namespace lignum::server::http

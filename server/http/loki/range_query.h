@@ -1,0 +1,110 @@
+#pragma once
+
+// The records that a request of Loki's API selects, and the lines that it gets for them.
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/exchange.h"
+#include "server/http/loki/logql/logql.h"
+#include "server/http/loki/parameters.h"
+#include "server/http/loki/replies.h"
+
+namespace lignum::server::http {
+
+// Event times, which records have in whole milliseconds.
+struct LokiRange {
+  TimeUs start = 0;
+  // Exclusive.
+  TimeUs end = 0;
+};
+
+// Returns the event times of all lines with these timestamps.
+[[nodiscard]] LokiRange event_times_of(const TimestampRange& range);
+
+// read_logql(), for the streams that exist now.
+[[nodiscard]] Result<LokiQuery> loki_query(Client& client, std::string_view text,
+                                           net::MemoryMeter& memory);
+
+// Names of the existing streams that a query selects.
+[[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query);
+
+// No record has such a field. So to count by it lists all fields (Counts::other_fields).
+inline constexpr std::string_view kNoField = "__name__";
+
+struct LokiReading {
+  // As TailOptions::count.
+  std::optional<CountBy> count = std::nullopt;
+};
+// Opens a tail of the records that match, in the order of their appends, without the stages of the
+// query. Null if the query selects no stream.
+[[nodiscard]] Result<std::unique_ptr<Tail>> open_loki_tail(Client& client, const LokiQuery& query,
+                                                           const LokiRange& range,
+                                                           LokiReading reading);
+
+// Runs the stages of the query. Returns nothing if the line does not match, or if `memory` has
+// refused a charge.
+[[nodiscard]] std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,
+                                                net::MemoryMeter& memory);
+
+// Reads for one request, and collects what its reply has to say about missing data. Used by the
+// thread of the request; every method blocks.
+class LokiReader {
+ public:
+  // The arguments outlive it. Its methods fail once `memory` has refused a charge.
+  LokiReader(Client& client, Exchange& exchange, net::MemoryMeter& memory)
+      : client_(client), exchange_(exchange), memory_(memory) {}
+
+  struct Selection {
+    TimestampRange range;
+    // The newest first.
+    bool backward = true;
+    std::optional<std::uint64_t> limit = std::nullopt;
+    // Leaves out the records for which it returns false.
+    std::function<bool(const ReadRecord&)> filter = {};
+  };
+  // Passes the matching lines to `visit` in the order of their timestamps, until it returns false.
+  [[nodiscard]] Result<void> each_line(const LokiQuery& query, const Selection& selection,
+                                       const std::function<bool(LokiLine)>& visit);
+  // Returns the first `selection.limit` lines that are at least `interval` apart. They and their
+  // reply are charged until the request ends.
+  [[nodiscard]] Result<std::vector<LokiLine>> lines(const LokiQuery& query, Selection selection,
+                                                    TimeNs interval = 0);
+  // Has the nodes count the records that match, without the stages of the query.
+  [[nodiscard]] Result<void> each_count(const LokiQuery& query, const TimestampRange& range,
+                                        const CountBy& by,
+                                        const std::function<void(const Counts&)>& visit);
+
+  // The reply with the warnings, or with the error.
+  [[nodiscard]] Reply reply(Result<std::string> body);
+
+  [[nodiscard]] Client& client() { return client_; }
+  [[nodiscard]] Exchange& exchange() { return exchange_; }
+  [[nodiscard]] net::MemoryMeter& memory() { return memory_; }
+  // Sentences about what the answer lacks, including one for each of gaps().
+  [[nodiscard]] std::set<std::string>& warnings() { return warnings_; }
+  // The lost or damaged records that were met.
+  [[nodiscard]] const std::vector<Gap>& gaps() const { return gaps_; }
+
+ private:
+  // kUnavailable if the exchange closes first.
+  [[nodiscard]] Result<void> drain(Tail& tail, const std::function<bool(const Tail::Item&)>& visit);
+
+  Client& client_;
+  Exchange& exchange_;
+  net::MemoryMeter& memory_;
+  std::set<std::string> warnings_;
+  std::vector<Gap> gaps_;
+};
+
+}  // namespace lignum::server::http

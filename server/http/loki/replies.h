@@ -1,0 +1,112 @@
+#pragma once
+
+// The replies of Loki's HTTP interface, as Grafana and logcli expect them. All are JSON.
+//
+// Pure. https://grafana.com/docs/loki/latest/reference/loki-http-api/ describes them. Lines have
+// one label, `stream`. The level and the fields of a record are structured metadata.
+
+#include <cstddef>
+#include <cstdint>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/http/loki/logql/stages.h"
+
+namespace lignum::server::http {
+
+// What a sample of lines shows about their labels, for Grafana's lists. Pure.
+
+struct DetectedField {
+  std::string name;
+  // string, int, float, duration, bytes or boolean: what all values are.
+  std::string type;
+  std::set<std::string> values;
+  // The stage that finds the field in the line: json, logfmt, or empty for fields of records.
+  std::string parser;
+};
+
+// All labels, and those that `| json` or `| logfmt` find. They are charged to `memory` until the
+// request ends; fails as MemoryMeter::add().
+[[nodiscard]] Result<std::vector<DetectedField>> detected_fields(std::span<const LokiRow> rows,
+                                                                 net::MemoryMeter& memory);
+
+struct LokiLine {
+  // In nanoseconds since 1970.
+  std::int64_t time = 0;
+  LokiRow row;
+};
+
+// Where the metadata of a line stands. Grafana asks for kCategorized with the request header
+// X-Loki-Response-Encoding-Flags: categorize-labels.
+enum class LabelStyle : std::uint8_t {
+  kMerged,       // among the labels: lines with different metadata are in different streams
+  kCategorized,  // with each line
+};
+
+// The reply to `query` and `query_range` for lines. Lines of one stream keep their order.
+[[nodiscard]] std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style);
+// A message of `tail`, which has the new lines in the same form.
+[[nodiscard]] std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style);
+// A message of `tail` about records that cannot be sent. Their timestamps are unknown, so it has
+// `now`, in nanoseconds since 1970.
+[[nodiscard]] std::string loki_live_gap(const Gap& gap, std::int64_t now);
+
+struct LokiPoint {
+  TimeMs time = 0;
+  double value = 0;
+};
+struct LokiSeries {
+  std::vector<Field> labels;
+  std::vector<LokiPoint> points;
+};
+
+// Estimates of the memory that a name or value, a line or a series takes: once in a container, and
+// in a reply while that grows.
+[[nodiscard]] std::size_t reply_memory(std::string_view text);
+[[nodiscard]] std::size_t reply_memory(const LokiLine& line);
+[[nodiscard]] std::size_t reply_memory(const LokiSeries& series);
+
+// The reply to `query_range` and `index/volume_range` for numbers.
+[[nodiscard]] std::string loki_matrix(std::span<const LokiSeries> series);
+// The reply to `query` and `index/volume`: the last point of each series.
+[[nodiscard]] std::string loki_vector(std::span<const LokiSeries> series);
+// The reply to `query` for an expression that is only a number.
+[[nodiscard]] std::string loki_scalar(const LokiPoint& point);
+
+// The reply to `labels` and `label/NAME/values`.
+[[nodiscard]] std::string loki_names(std::span<const std::string> names);
+// The reply to `series`: the labels of each.
+[[nodiscard]] std::string loki_series(std::span<const std::vector<Field>> series);
+
+struct LokiStats {
+  std::uint64_t streams = 0;
+  std::uint64_t chunks = 0;
+  std::uint64_t bytes = 0;
+  std::uint64_t entries = 0;
+};
+// The reply to `index/stats`.
+[[nodiscard]] std::string loki_stats(const LokiStats& stats);
+
+// The reply to `detected_labels`.
+[[nodiscard]] std::string loki_detected_labels(std::span<const DetectedField> labels);
+// The reply to `detected_fields`.
+[[nodiscard]] std::string loki_detected_fields(std::span<const DetectedField> fields);
+// The reply to `detected_field/NAME/values`.
+[[nodiscard]] std::string loki_detected_values(std::span<const std::string> values);
+
+// The reply to `status/buildinfo`.
+[[nodiscard]] std::string loki_build_info(std::string_view version);
+// Adds sentences to any reply. Grafana shows those of a query beside its result.
+[[nodiscard]] std::string loki_with_warnings(std::string reply,
+                                             const std::set<std::string>& warnings);
+// The body of any reply with an error. Grafana shows the message.
+[[nodiscard]] std::string loki_error(const Error& error);
+
+}  // namespace lignum::server::http

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/wire/memory_meter.h"
+#include "raft/base/error.h"
+#include "server/http/push_batch.h"
+
+namespace lignum::server::http {
+
+// A LogRecord of OpenTelemetry, as both encodings have it.
+struct OtlpLogRecord {
+  // In nanoseconds since 1970; 0 if unknown.
+  std::uint64_t time = 0;
+  std::uint64_t observed_time = 0;
+  std::int64_t severity_number = 0;
+  std::string severity_text = {};
+  std::string body = {};
+  std::vector<Field> attributes = {};
+  // Hexadecimal.
+  std::string trace_id = {};
+  std::string span_id = {};
+  std::string event_name = {};
+};
+
+// Turns log records of OpenTelemetry into records of Lignum. The decoders call it in the order of
+// the body: a resource, a scope of it, then the records of that scope.
+//
+// The fields of a record are its attributes, then trace_id, span_id and event_name, then those of
+// its scope and its resource. If a name occurs twice, both fields are kept.
+class OtlpRecords {
+ public:
+  // `stream` is used for all records. Without it, the resource's service.name is.
+  OtlpRecords(std::optional<std::string_view> stream, net::MemoryMeter& memory)
+      : chosen_stream_(stream), records_(memory) {}
+
+  void begin_resource(std::vector<Field> attributes);
+  // The scope is usually named like the logger: its name becomes otel.scope.name.
+  void begin_scope(std::string name, std::string version, std::vector<Field> attributes);
+  void add(OtlpLogRecord log);
+
+  void add_attribute(std::string_view name, std::string value, std::vector<Field>& attributes) {
+    records_.add_field(name, std::move(value), attributes);
+  }
+  // See SentRecords.
+  void refuse(std::string why, std::uint64_t records) { records_.refuse(std::move(why), records); }
+  [[nodiscard]] bool full() const { return records_.full(); }
+  [[nodiscard]] net::MemoryMeter& memory() const { return records_.memory(); }
+  [[nodiscard]] Result<SentBatch> take() &&;
+
+ private:
+  const std::optional<std::string_view> chosen_stream_;
+  SentRecords records_;
+  std::string stream_;
+  std::vector<Field> resource_;
+  std::vector<Field> scope_;
+  // A time has more than whole seconds.
+  bool has_fine_times_ = false;
+};
+
+}  // namespace lignum::server::http

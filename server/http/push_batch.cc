@@ -1,0 +1,93 @@
+#include "server/http/push_batch.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "server/base/stream_settings.h"
+#include "storage/format/level.h"
+#include "storage/format/record_batch.h"
+#include "storage/parse/line_parser.h"
+
+namespace lignum::server::http {
+
+std::size_t memory_of(const Record& record) {
+  std::size_t bytes = record.value.size() + (record.key ? record.key->size() : 0);
+  for (const Field& field : record.fields) bytes += field.name.size() + field.value.size();
+  // Every part repeats the fields, which may be three quarters of it.
+  const bool has_large_fields = bytes - record.value.size() > kRecordBytesMax / 8;
+  const std::size_t copies = bytes < kRecordBytesMax / 2 ? 2 : has_large_fields ? 9 : 3;
+  // A vector that grows has room for twice as many elements.
+  return 2 * sizeof(SentRecord) + record.fields.capacity() * sizeof(Field) + copies * bytes;
+}
+
+void SentRecords::add_field(std::string_view name, std::string value, std::vector<Field>& fields) {
+  const std::size_t bytes = 2 * sizeof(Field) + name.size() + value.size();
+  if (full() || !charge_.add(bytes)) return;
+  field_bytes_ += bytes;
+  fields.push_back({.name = std::string(name), .value = std::move(value)});
+}
+
+void SentRecords::add_fields(std::span<const Field> more, std::vector<Field>& fields) {
+  for (const Field& field : more) {
+    if (full()) return;
+    add_field(field.name, field.value, fields);
+  }
+}
+
+void SentRecords::add(SentRecord record) {
+  // Its fields are charged already, and so are those of its stream or resource.
+  const std::size_t bytes = record.stream.size() + memory_of(record.record);
+  const std::size_t charged = std::min(bytes, std::exchange(field_bytes_, 0));
+  if (full() || !charge_.add(bytes - charged)) return;
+  for (Field& field : record.record.fields) {
+    if (field.name == kLevelHeader) field.name += '_';
+  }
+  batch_.repeatable = batch_.repeatable && record.time_ns;
+  batch_.records.push_back(std::move(record));
+}
+
+void SentRecords::refuse(std::string why, std::uint64_t records) {
+  batch_.refused += records;
+  if (batch_.trouble.empty()) batch_.trouble = std::move(why);
+}
+
+std::optional<Level> SentRecords::level_in(std::string_view line) {
+  if (!memory().scratch(storage::parser_bytes(line))) return std::nullopt;
+  return storage::read_line(line, {}).level;
+}
+
+Result<SentBatch> SentRecords::take() && {
+  TRY(memory().check());
+  const bool nothing = batch_.records.empty() && !batch_.trouble.empty();
+  if (nothing) return fail(Errc::kInvalidArgument, batch_.trouble);
+  charge_.keep();
+  return std::move(batch_);
+}
+
+std::optional<std::string> stream_name_from(std::string_view text) {
+  // No character has more than four bytes.
+  text = text.substr(0, 4 * kStreamNameBytesMax);
+  std::string name;
+  for (const char c : text) {
+    // One '-' for each character that is not ASCII, not for each of its bytes.
+    const bool continues = (static_cast<unsigned char>(c) & 0xC0U) == 0x80U;
+    if (continues) continue;
+    name += c == '.' || check_stream_name(std::string_view(&c, 1)) ? c : '-';
+    // A name must not begin with this.
+    if (name == "-") name.pop_back();
+    if (name.size() == kStreamNameBytesMax) break;
+  }
+  if (!check_new_stream_name(name)) return std::nullopt;
+  return name;
+}
+
+}  // namespace lignum::server::http

@@ -1,0 +1,198 @@
+#include "server/peer/inbound_session.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/peer/raft_codec.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/cluster_lineage.h"
+#include "net/wire/message.h"
+#include "net/wire/session.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/state/meta/cluster_map.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+
+wire::Request peer_hello(const storage::ClusterId& cluster, const net::NodeRoute& self, NodeId to) {
+  wire::Request request;
+  request.set_id(1);
+  wire::HelloRequest& hello = *request.mutable_hello();
+  hello.set_protocol_version(net::kProtocolVersion);
+  hello.set_client_name(fmt::format("node {}", self.replica.node.value()));
+  wire::NodeHello& node = *hello.mutable_node();
+  node.set_cluster_id(cluster.bytes.data(), cluster.bytes.size());
+  node.set_node(self.replica.node.value());
+  node.set_incarnation(self.replica.incarnation.value());
+  node.set_to(to.value());
+  node.set_address(self.address);
+  node.set_zone(self.zone);
+  node.set_start(self.start);
+  node.set_start_mark(self.start_mark);
+  node.set_command_version(self.command_version);
+  return request;
+}
+
+Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
+                                        const storage::NodeIdentity& self,
+                                        std::span<const net::NodeRoute> members) {
+  const wire::HelloRequest& hello = request.hello();
+  if (hello.protocol_version() != net::kProtocolVersion) {
+    return fail(Errc::kUnsupported, fmt::format("protocol version {}; this node speaks {}",
+                                                hello.protocol_version(), net::kProtocolVersion));
+  }
+  const wire::NodeHello& node = hello.node();
+  const std::string_view cluster(reinterpret_cast<const char*>(self.cluster.bytes.data()),
+                                 self.cluster.bytes.size());
+  if (net::replaces(cluster, node.cluster_id())) {
+    return fail(
+        Errc::kCorrupt,
+        fmt::format("node {} belongs to a cluster that a restored one has replaced. Move its "
+                    "data directory away, and start it with an empty one and --join",
+                    node.node()));
+  }
+  if (node.cluster_id() != cluster) {
+    return fail(Errc::kPermissionDenied,
+                fmt::format("node {} belongs to another cluster; this one is {}", node.node(),
+                            self.cluster.text()));
+  }
+  net::NodeRoute heard{
+      .replica = {.node = NodeId(node.node()), .incarnation = NodeIncarnation(node.incarnation())},
+      .address = node.address(),
+      .start = node.start(),
+      .start_mark = node.start_mark(),
+      .command_version = node.command_version(),
+      .zone = node.zone()};
+  const auto known = std::ranges::find(members, heard.replica, &net::NodeRoute::replica);
+  if (known != members.end()) {
+    const bool copied = heard.start == known->start && heard.start_mark != known->start_mark;
+    if (heard.start < known->start || copied) {
+      return fail(
+          Errc::kCorrupt,
+          fmt::format(
+              "the data directory of node {} is an old copy without its newest votes and records. "
+              "Move it away, and start the node with an empty directory and --join",
+              node.node()));
+    }
+    if (known->address.empty()) TRY(check_newcomer(members, heard.command_version));
+  }
+  return heard;
+}
+
+PeerInlet::PeerInlet(const Shared& shared, const net::ConnectionFacts& facts)
+    : shared_(shared), facts_(facts), reader_(net::MessageLimits::before_handshake()) {}
+
+void PeerInlet::release_idle() {
+  if (reader_.at_boundary()) reader_.release();
+}
+
+bool PeerInlet::advance() {
+  for (std::size_t taken = 0; taken < kMessagesMax; ++taken) {
+    if (broken_) return false;
+    const auto next = reader_.next();
+    if (!next) {
+      break_off(next.error());
+      continue;
+    }
+    const std::optional<net::ReceivedMessage>& message = *next;
+    if (!message) return false;
+    if (const auto done = take(*message); !done) break_off(done.error());
+  }
+  return true;
+}
+
+Result<void> PeerInlet::take(const net::ReceivedMessage& message) {
+  if (!from_) return shake_hands(message.header);
+  TRY_ASSIGN(decoded, net::decode_peer_message(message.header, message.payload));
+  if (decoded.from().node != from_->node) {
+    return fail(Errc::kProtocol, "a message in the name of another node");
+  }
+  if (const auto* const news = std::get_if<net::NodeNews>(&decoded.body)) {
+    shared_.news(*news);
+  } else {
+    shared_.receive(std::move(decoded));
+  }
+  return {};
+}
+
+Result<void> PeerInlet::shake_hands(Bytes header) {
+  wire::Request request;
+  if (!request.ParseFromArray(header.data(), static_cast<int>(header.size())) ||
+      !request.has_hello() || !request.hello().has_node()) {
+    return fail(Errc::kProtocol, "the first message is not a node's hello");
+  }
+  hello_ = request.hello().node();
+  // Before anything else is done for a stranger.
+  TRY(shared_.admit(facts_, hello_));
+  const NodeId meant(hello_.to());
+  const std::string own(reinterpret_cast<const char*>(shared_.identity.cluster.bytes.data()),
+                        shared_.identity.cluster.bytes.size());
+  const std::string& other = hello_.cluster_id();
+  if (other.size() == own.size() && other != own && !net::replaces(own, other)) {
+    shared_.mistaken(meant);
+  }
+  const std::vector<net::NodeRoute> members = shared_.members();
+  TRY_ASSIGN(heard, check_peer_hello(request, shared_.identity, members));
+  shared_.heard(heard);
+  if (meant != shared_.identity.node) {
+    shared_.lost_its_way(heard.replica.node);
+    return fail(Errc::kNotFound, fmt::format("this is node {}, not node {}",
+                                             shared_.identity.node.value(), meant.value()));
+  }
+  from_ = heard.replica;
+  reader_.set_limits(net::kPeerLimits);
+  wire::Response response;
+  response.set_id(request.id());
+  *response.mutable_hello() = shared_.hello;
+  response.mutable_hello()->set_takes_news(true);
+  reply_ = net::encode_message(response, {});
+  return {};
+}
+
+void PeerInlet::break_off(const Error& why) {
+  broken_ = true;
+  // The port is another one for each connection.
+  const std::string host = facts_.peer.substr(0, facts_.peer.rfind(':'));
+  const std::string who = from_ ? fmt::format("node {}", from_->node.value()) : "a node";
+  // A node that lost its way is told where the others are.
+  if (why.code() != Errc::kNotFound) {
+    shared_.report(fmt::format("{} at {} was refused: {}", who, host, why.message()));
+  }
+  // Only a hello is waited for.
+  if (from_) return;
+  wire::Response response;
+  response.mutable_failure()->set_code(static_cast<std::uint32_t>(why.code()));
+  response.mutable_failure()->set_message(why.message());
+  reply_ = net::encode_message(response, {});
+}
+
+std::size_t PeerInlet::output(std::span<Bytes> pieces) const {
+  if (sent_ == reply_.size() || pieces.empty()) return 0;
+  pieces[0] = Bytes(reply_).subspan(sent_);
+  return 1;
+}
+
+void PeerInlet::sent(std::size_t bytes) { sent_ += bytes; }
+
+// The door has seen the hello, and a silent node is found by its groups. But a node that was let in
+// without proof has to come back with one when the cluster gets users.
+bool PeerInlet::on_tick(net::Moment /*now*/) {
+  return from_ && !shared_.admit(facts_, hello_).has_value();
+}
+
+}  // namespace lignum::server

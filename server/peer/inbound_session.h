@@ -1,0 +1,111 @@
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/message.h"
+#include "net/wire/session.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+
+// The hello between nodes, and its check. Pure functions.
+//
+// A connection carries peer messages in one direction: from the node that dialled. It begins with
+// the same kind of hello as a client's, so that both can use one address; the field `node`
+// distinguishes them. The called node replies as to a client, or refuses.
+
+// Returns the hello that `self` sends to the node `to`.
+[[nodiscard]] wire::Request peer_hello(const storage::ClusterId& cluster,
+                                       const net::NodeRoute& self, NodeId to);
+
+// Returns the node that sent the hello; it may be meant for another node. Refuses another protocol
+// version, another cluster, an old copy of a node (kCorrupt), which `members` shows by the number
+// of its last start, a node of a cluster that this one has replaced (kCorrupt, too: the node must
+// stop), and the first hello of a node that is too old for the cluster (kUnsupported).
+[[nodiscard]] Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
+                                                      const storage::NodeIdentity& self,
+                                                      std::span<const net::NodeRoute> members);
+
+// The receiving end of a connection between nodes: checks the hello, then passes on every message.
+//
+// Created for a connection whose first message is a node's hello (protocol_detector.h).
+class PeerInlet final : public net::Session {
+ public:
+  // Shared by all inlets of a node. Must outlive them. The functions are called on the lanes of
+  // connections.
+  struct Shared {
+    storage::NodeIdentity identity;
+    // The reply to a hello, the same as for clients.
+    wire::HelloReply hello;
+    std::function<void(net::PeerMessage)> receive;
+    // Returns the members of the cluster that this node knows.
+    std::function<std::vector<net::NodeRoute>()> members;
+    // Decides from its connection and its hello whether the sender may play a node of the cluster.
+    std::function<Result<void>(const net::ConnectionFacts&, const wire::NodeHello&)> admit;
+    // A node has sent its hello.
+    std::function<void(const net::NodeRoute&)> heard;
+    // This node said hello to another one that had this address before.
+    std::function<void(NodeId)> lost_its_way;
+    std::function<void(const net::NodeNews&)> news;
+    // A node that is let in belongs to another cluster, and expects a member of it at this address.
+    std::function<void(NodeId)> mistaken;
+    // Tells the operator why a node was refused or its connection ended early.
+    std::function<void(std::string)> report;
+    // The groups have stopped, so drain() ends the connection.
+    std::atomic<bool> groups_stopped{false};
+  };
+
+  PeerInlet(const Shared& shared, const net::ConnectionFacts& facts);
+
+  [[nodiscard]] bool wants_read() const override { return !broken_; }
+  [[nodiscard]] std::span<std::byte> prepare() override { return reader_.prepare(); }
+  void commit(std::size_t bytes) override { reader_.commit(bytes); }
+  [[nodiscard]] bool holds_buffer() const override { return reader_.holds_buffer(); }
+  void release_idle() override;
+  [[nodiscard]] bool advance() override;
+  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override;
+  void sent(std::size_t bytes) override;
+  [[nodiscard]] bool on_tick(net::Moment now) override;
+  // Messages are still received until the groups have stopped, because leadership is handed over
+  // before.
+  void drain() override { over_ = shared_.groups_stopped.load(); }
+  [[nodiscard]] bool finished() const override {
+    return over_ || (broken_ && sent_ == reply_.size());
+  }
+  [[nodiscard]] bool is_trusted() const override { return from_.has_value(); }
+  [[nodiscard]] bool broken() const override { return broken_; }
+  void close() override {}
+
+ private:
+  // Messages processed before other connections get their turn.
+  static constexpr std::size_t kMessagesMax = 64;
+
+  [[nodiscard]] Result<void> take(const net::ReceivedMessage& message);
+  [[nodiscard]] Result<void> shake_hands(Bytes header);
+  void break_off(const Error& why);
+
+  const Shared& shared_;
+  const net::ConnectionFacts facts_;
+  net::MessageReader reader_;
+  wire::NodeHello hello_;
+  std::optional<ReplicaId> from_;
+  bool broken_ = false;
+  bool over_ = false;
+  std::vector<std::byte> reply_;
+  std::size_t sent_ = 0;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,149 @@
+#include "server/peer/outbound_session.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <iterator>
+#include <span>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/peer/raft_codec.h"
+#include "net/peer/repair_messages.h"
+#include "net/peer/snapshot_messages.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/message.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/messages.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Messages that leave together: more would hold up a heartbeat that comes right after.
+constexpr std::size_t kLeavingBytes = std::size_t{64} << 10;
+
+bool is_bulk(const net::PeerMessage& message) {
+  if (const auto* raft = std::get_if<raft::Message>(&message.body)) {
+    const auto* append = std::get_if<raft::AppendEntries>(&raft->body);
+    return append != nullptr && !append->entries.empty();
+  }
+  return std::holds_alternative<net::SnapshotLog>(message.body) ||
+         std::holds_alternative<net::SnapshotImage>(message.body) ||
+         std::holds_alternative<net::RepairReply>(message.body) ||
+         std::holds_alternative<net::RepairImage>(message.body);
+}
+
+}  // namespace
+
+bool PeerQueue::push(const net::PeerMessage& message) {
+  net::EncodedPeerMessage encoded = net::encode_peer_message(message);
+  std::size_t bytes = encoded.head.size();
+  for (const Payload& each : encoded.payload) bytes += each.size();
+  const bool bulk = is_bulk(message);
+  Line& line = bulk ? bulk_ : urgent_;
+  if (line.bytes + bytes > (bulk ? kBulkBytesMax : kUrgentBytesMax)) return false;
+  std::vector<Payload> pieces;
+  pieces.reserve(1 + encoded.payload.size());
+  pieces.emplace_back(std::move(encoded.head));
+  std::ranges::move(encoded.payload, std::back_inserter(pieces));
+  line.bytes += bytes;
+  line.messages.push_back(std::move(pieces));
+  refill();
+  return true;
+}
+
+void PeerQueue::refill() {
+  while (leaving_bytes_ < kLeavingBytes) {
+    Line& line = urgent_.messages.empty() ? bulk_ : urgent_;
+    if (line.messages.empty()) return;
+    for (Payload& piece : line.messages.front()) {
+      leaving_bytes_ += piece.size();
+      line.bytes -= piece.size();
+      leaving_.push_back(std::move(piece));
+    }
+    line.messages.pop_front();
+  }
+}
+
+std::size_t PeerQueue::output(std::span<Bytes> pieces) const {
+  const std::size_t count = std::min(leaving_.size(), pieces.size());
+  for (std::size_t i = 0; i < count; ++i) pieces[i] = leaving_[i].bytes();
+  if (count > 0) pieces[0] = pieces[0].subspan(sent_);
+  return count;
+}
+
+void PeerQueue::sent(std::size_t bytes) {
+  sent_ += bytes;
+  leaving_bytes_ -= bytes;
+  while (!leaving_.empty() && sent_ >= leaving_.front().size()) {
+    sent_ -= leaving_.front().size();
+    leaving_.pop_front();
+  }
+  CHECK(!leaving_.empty() || sent_ == 0);
+  refill();
+}
+
+PeerOutlet::PeerOutlet(const wire::Request& hello, PeerQueue& queue, Answers answers)
+    : queue_(&queue),
+      answers_(std::move(answers)),
+      hello_(net::encode_message(hello, {})),
+      reader_(net::MessageLimits{}) {}
+
+void PeerOutlet::release_idle() {
+  if (reader_.at_boundary()) reader_.release();
+}
+
+bool PeerOutlet::advance() {
+  while (!broken_) {
+    const auto next = reader_.next();
+    if (next && !*next) return false;
+    if (!next) {
+      refuse(next.error());
+      break;
+    }
+    wire::Response response;
+    const Bytes header = (*next)->header;
+    if (!response.ParseFromArray(header.data(), static_cast<int>(header.size()))) {
+      refuse(Error(Errc::kProtocol, "the reply to the hello cannot be read"));
+    } else if (response.has_failure()) {
+      refuse(Error(static_cast<Errc>(response.failure().code()), response.failure().message()));
+    } else {
+      if (!std::exchange(welcome_, true)) answers_.welcome(response.hello());
+    }
+  }
+  return false;
+}
+
+void PeerOutlet::refuse(const Error& why) {
+  broken_ = true;
+  answers_.refused(why);
+}
+
+std::size_t PeerOutlet::output(std::span<Bytes> pieces) const {
+  if (sent_ < hello_.size()) {
+    if (pieces.empty()) return 0;
+    pieces[0] = Bytes(hello_).subspan(sent_);
+    return 1;
+  }
+  return welcome_ && queue_ != nullptr ? queue_->output(pieces) : 0;
+}
+
+void PeerOutlet::sent(std::size_t bytes) {
+  if (sent_ < hello_.size()) {
+    sent_ += bytes;
+  } else {
+    queue_->sent(bytes);
+  }
+}
+
+bool PeerOutlet::on_tick(net::Moment now) {
+  if (!opened_) opened_ = now;
+  return !welcome_ && now - *opened_ >= kHelloDeadline;
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,108 @@
+#pragma once
+
+// The sending end of a connection to another node, without the socket, and its queue.
+
+#include <array>
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/message.h"
+#include "net/wire/session.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+
+namespace lignum::server {
+
+// The encoded messages that wait to be sent to one node.
+//
+// Votes, heartbeats and replies overtake entries and pieces of snapshots. Otherwise a follower that
+// is catching up would miss heartbeats and start an election. Owned by a PeerLink; called on its
+// lane.
+
+class PeerQueue {
+ public:
+  // Limit for the bytes of waiting entries and snapshot pieces.
+  static constexpr std::size_t kBulkBytesMax = std::size_t{64} << 20;
+  // Limit for the bytes of all other waiting messages.
+  static constexpr std::size_t kUrgentBytesMax = std::size_t{16} << 20;
+
+  // Returns false if the queue is full: the message is dropped, and earlier ones still arrive in
+  // order. (If the oldest were dropped instead, all later appends would be useless.)
+  [[nodiscard]] bool push(const net::PeerMessage& message);
+
+  // As Session::output() and Session::sent().
+  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const;
+  void sent(std::size_t bytes);
+
+  // Nothing waits, and no message was sent partly.
+  [[nodiscard]] bool empty() const { return leaving_.empty(); }
+
+ private:
+  struct Line {
+    std::deque<std::vector<Payload>> messages;
+    std::size_t bytes = 0;
+  };
+  // Moves the next messages to leaving_ if it has room.
+  void refill();
+
+  Line urgent_;
+  Line bulk_;
+  // The rest of the messages that leave next; nothing overtakes them.
+  std::deque<Payload> leaving_;
+  std::size_t leaving_bytes_ = 0;
+  // Bytes of the first piece that were sent.
+  std::size_t sent_ = 0;
+};
+
+// The sending end of a connection between nodes: sends the hello, waits for the reply, then sends
+// the messages in the queue. Owned by its connection; the PeerLink keeps the queue.
+class PeerOutlet final : public net::Session {
+ public:
+  static constexpr net::Moment kHelloDeadline = 5 * net::kSecond;
+
+  // One of the two is called, once.
+  struct Answers {
+    std::function<void(const wire::HelloReply&)> welcome;
+    std::function<void(const Error&)> refused;
+  };
+
+  // `queue` must be valid until close().
+  PeerOutlet(const wire::Request& hello, PeerQueue& queue, Answers answers);
+
+  [[nodiscard]] bool wants_read() const override { return !broken_; }
+  [[nodiscard]] std::span<std::byte> prepare() override { return reader_.prepare(); }
+  void commit(std::size_t bytes) override { reader_.commit(bytes); }
+  [[nodiscard]] bool holds_buffer() const override { return reader_.holds_buffer(); }
+  void release_idle() override;
+  [[nodiscard]] bool advance() override;
+  [[nodiscard]] std::size_t output(std::span<Bytes> pieces) const override;
+  void sent(std::size_t bytes) override;
+  [[nodiscard]] bool on_tick(net::Moment now) override;
+  void drain() override {}
+  [[nodiscard]] bool finished() const override { return broken_; }
+  [[nodiscard]] bool broken() const override { return broken_; }
+  void close() override { queue_ = nullptr; }
+
+ private:
+  void refuse(const Error& why);
+
+  PeerQueue* queue_;
+  Answers answers_;
+  std::vector<std::byte> hello_;
+  // Bytes of the hello that were sent.
+  std::size_t sent_ = 0;
+  net::MessageReader reader_;
+  bool welcome_ = false;
+  bool broken_ = false;
+  std::optional<net::Moment> opened_;
+};
+
+}  // namespace lignum::server

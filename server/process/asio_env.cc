@@ -1,0 +1,143 @@
+#include "server/process/asio_env.h"
+
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/system/error_code.hpp>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <new>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "net/peer/peer_message.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "server/base/env.h"
+#include "server/process/logging.h"
+#include "server/process/work_pool.h"
+
+namespace lignum::server {
+
+Now read_clocks() {
+  using std::chrono::duration_cast;
+  using std::chrono::microseconds;
+  return {
+      .wall_us =
+          duration_cast<microseconds>(std::chrono::system_clock::now().time_since_epoch()).count(),
+      .monotonic_us =
+          duration_cast<microseconds>(std::chrono::steady_clock::now().time_since_epoch()).count()};
+}
+
+namespace {
+
+// What cannot be done for want of memory is refused. A flush cannot be: half of it may be written,
+// so there the exception ends the process (server/main.cc), and the next start recovers.
+Result<void> run_work(Pool pool, Work& work) {
+  if (pool == Pool::kFlush) return work();
+  try {
+    return work();
+  } catch (const std::bad_alloc&) {
+    return fail(Errc::kOverloaded, "this node has no memory for it");
+  }
+}
+
+}  // namespace
+
+Now NodeClock::now() const {
+  Now now = read_clocks();
+  const std::int64_t corrected_us = corrected_us_.load();
+  if (corrected_us != 0) now.wall_us = now.monotonic_us + corrected_us;
+  return now;
+}
+
+void NodeClock::correct(std::optional<std::int64_t> ahead_us) {
+  const Now now = read_clocks();
+  corrected_us_ = ahead_us ? now.wall_us - *ahead_us - now.monotonic_us : 0;
+}
+
+LanePorts::LanePorts(boost::asio::io_context& lane, const Pools& pools, const NodeClock& clock,
+                     Logging& logging, std::function<void(const net::PeerMessage&)> send)
+    : lane_(lane),
+      pools_(pools),
+      clock_(clock),
+      flushes_(*pools.flush),
+      logging_(logging),
+      send_(std::move(send)),
+      timer_(lane),
+      generation_(std::make_shared<std::uint64_t>(0)) {}
+
+LanePorts::~LanePorts() { ++*generation_; }
+
+Now LanePorts::now() const { return clock_.now(); }
+
+void LanePorts::post(Task task) { boost::asio::post(lane_, std::move(task)); }
+
+bool LanePorts::submit(Pool pool, WorkPool::Item& item) {
+  switch (pool) {
+    case Pool::kFlush:
+      return flushes_.submit(item);
+    case Pool::kRead:
+      return pools_.read->submit(item);
+    case Pool::kBackground:
+      return pools_.background->submit(item);
+    case Pool::kPrepare:
+      return pools_.prepare->submit(item);
+    case Pool::kIdle:
+      return pools_.idle->submit(item);
+    case Pool::kSearch:
+      return pools_.search->submit(item);
+  }
+  return false;
+}
+
+void LanePorts::run(Pool pool, Work work, WorkDone done) {
+  // Shared between the two ways on: run by a thread, or refused here.
+  auto completion = std::make_shared<WorkDone>(std::move(done));
+  auto guard = boost::asio::make_work_guard(lane_);
+  WorkPool::Item item = [this, work = std::move(work), completion, guard = std::move(guard),
+                         pool]() mutable {
+    const std::int64_t started = read_clocks().monotonic_us;
+    Result<void> outcome = run_work(pool, work);
+    if (pool == Pool::kFlush) pools_.flush_times->add(read_clocks().monotonic_us - started);
+    work = nullptr;
+    // On this thread already, so that nothing at all happens after a failed sync.
+    if (!outcome && pool == Pool::kFlush) disk_failed(outcome.error().describe());
+    boost::asio::post(lane_,
+                      [completion = std::move(completion), outcome = std::move(outcome)]() mutable {
+                        (*completion)(std::move(outcome));
+                      });
+  };
+  if (submit(pool, item)) return;
+  CHECK(pool != Pool::kFlush);
+  boost::asio::post(lane_, [completion] {
+    (*completion)(fail(Errc::kOverloaded, "too much work waits for the disk"));
+  });
+}
+
+void LanePorts::on_wake(std::function<void()> callback) { on_wake_ = std::move(callback); }
+
+void LanePorts::wake_at(std::int64_t monotonic_us) {
+  const std::uint64_t generation = ++*generation_;
+  timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::microseconds(monotonic_us)));
+  timer_.async_wait(
+      [this, current = generation_, generation](const boost::system::error_code& error) {
+        // Set anew or destroyed since; the object is not touched then.
+        if (error || *current != generation) return;
+        on_wake_();
+      });
+}
+
+void LanePorts::send(net::PeerMessage message) { send_(message); }
+
+void LanePorts::disk_failed(std::string text) {
+  logging_.write(Severity::kError, text);
+  stop_for_failed_disk(text);
+}
+
+void LanePorts::report(Severity severity, std::string text) { logging_.write(severity, text); }
+
+}  // namespace lignum::server

@@ -1,0 +1,87 @@
+#pragma once
+
+#include <atomic>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "net/peer/peer_message.h"
+#include "server/base/env.h"
+#include "server/process/latencies.h"
+#include "server/process/logging.h"
+#include "server/process/work_pool.h"
+
+namespace lignum::server {
+
+// The thread pools of a node. Owned by App; must outlive every LanePorts.
+struct Pools {
+  WorkPool* flush = nullptr;
+  WorkPool* read = nullptr;
+  WorkPool* background = nullptr;
+  WorkPool* prepare = nullptr;
+  WorkPool* idle = nullptr;
+  WorkPool* search = nullptr;
+  // Gets the durations of all flushes.
+  Histogram* flush_times = nullptr;
+};
+
+// Reads both clocks.
+[[nodiscard]] Now read_clocks();
+
+// The clocks of a node, for its groups. If the wall clock is wrong, it can be replaced by the time
+// of the other nodes, counted on by the monotonic clock. So setting it right is no second step.
+//
+// Owned by App. May be used from any thread.
+class NodeClock {
+ public:
+  [[nodiscard]] Now now() const;
+  // The wall clock is so far ahead of the right time. Empty: it is right, or nobody knows.
+  void correct(std::optional<std::int64_t> ahead_us);
+
+ private:
+  // The right time minus the monotonic one; 0: the wall clock is used.
+  std::atomic<std::int64_t> corrected_us_{0};
+};
+
+// The ports of a group in production: an Asio lane, thread pools and the system's clocks.
+//
+// One per group; created by App, used on the group's lane. Running work keeps the lane's io_context
+// alive until the completion has run.
+class LanePorts final : public Ports {
+ public:
+  // `clock` must outlive this object. `send` passes messages to other nodes; see Ports::send.
+  LanePorts(boost::asio::io_context& lane, const Pools& pools, const NodeClock& clock,
+            Logging& logging, std::function<void(const net::PeerMessage&)> send);
+  ~LanePorts() override;
+  LanePorts(const LanePorts&) = delete;
+  LanePorts& operator=(const LanePorts&) = delete;
+
+  [[nodiscard]] Now now() const override;
+  void post(Task task) override;
+  void run(Pool pool, Work work, WorkDone done) override;
+  void on_wake(std::function<void()> callback) override;
+  void wake_at(std::int64_t monotonic_us) override;
+  void send(net::PeerMessage message) override;
+  void disk_failed(std::string text) override;
+  void report(Severity severity, std::string text) override;
+
+ private:
+  [[nodiscard]] bool submit(Pool pool, WorkPool::Item& item);
+
+  boost::asio::io_context& lane_;
+  Pools pools_;
+  const NodeClock& clock_;
+  WorkLine flushes_;
+  Logging& logging_;
+  std::function<void(const net::PeerMessage&)> send_;
+  boost::asio::steady_timer timer_;
+  std::function<void()> on_wake_;
+  // Changes when the timer is set again, so that a handler that was already queued does nothing.
+  std::shared_ptr<std::uint64_t> generation_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,60 @@
+#include "server/process/internal_client.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/asio_client.h"
+#include "net/client/client.h"
+#include "raft/base/check.h"
+#include "raft/base/mutex.h"
+#include "server/access/caller.h"
+
+namespace lignum::server {
+
+ClientOptions InnerClients::options() const {
+  const bool serves_all = !node_.access.reachable || node_.access.insecure;
+  const bool plain = serves_all && node_.router.users()->empty();
+  const std::string token = plain ? "" : node_.router.cluster_token();
+  return {.endpoints = {endpoint_},
+          .token = token,
+          // Nodes that are open to other machines refuse it, unless their operator allows it.
+          .insecure = token.empty(),
+          .name = "logd",
+          .connect_later = true};
+}
+
+std::shared_ptr<net::ClientShell> InnerClients::now() {
+  ClientOptions wanted = options();
+  const bool acts = !wanted.token.empty();
+  const MutexLock lock(mutex_);
+  if (client_ == nullptr || acts != acts_) {
+    if (client_) former_.push_back(client_);
+    client_ = std::make_shared<net::ClientShell>(std::move(wanted), acts ? Caller::kNode : "");
+    acts_ = acts;
+    // It does not wait for a node, and the token has been checked.
+    CHECK(client_->start().has_value());
+    if (cancelled_) client_->cancel();
+  }
+  return client_;
+}
+
+void InnerClients::on_tick() {
+  // Closed after the lock is released: their last callbacks may call now().
+  std::vector<std::shared_ptr<net::ClientShell>> unused;
+  const MutexLock lock(mutex_);
+  for (auto& former : former_) {
+    if (former.use_count() == 1) unused.push_back(std::move(former));
+  }
+  std::erase(former_, nullptr);
+}
+
+void InnerClients::cancel() {
+  const MutexLock lock(mutex_);
+  cancelled_ = true;
+  if (client_) client_->cancel();
+  for (const auto& former : former_) former->cancel();
+}
+
+}  // namespace lignum::server

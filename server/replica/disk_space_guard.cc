@@ -1,0 +1,178 @@
+#include "server/replica/disk_space_guard.h"
+
+#include <fmt/format.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "raft/base/buggify.h"
+#include "raft/base/error.h"
+#include "raft/entry.h"
+#include "raft/messages.h"
+#include "server/base/env.h"
+#include "server/replica/housekeeper.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+namespace {
+
+// Of the reserve at once; one entry of those that may use it is much smaller.
+constexpr std::size_t kReserveBytes = 2048;
+
+// Bytes of a leader's entries in `message`; 0 for what needs no room in the log.
+std::size_t room_needed(const raft::Message& message) {
+  const auto* const append = std::get_if<raft::AppendEntries>(&message.body);
+  std::size_t bytes = 0;
+  if (append == nullptr) return bytes;
+  for (const Entry& entry : append->entries) bytes += entry.payload.size() + kLogEntryWeight;
+  return bytes;
+}
+
+}  // namespace
+
+LogRoom::LogRoom(const Parts& parts, Host& host)
+    : group_(parts.group),
+      ports_(parts.ports),
+      log_(parts.log),
+      upkeep_(parts.upkeep),
+      host_(host) {}
+
+storage::Room LogRoom::room(std::size_t bytes, EntryUse use) {
+  storage::Room found = storage::Room::kPreparing;
+  if (upkeep_.behind(use)) {
+    host_.wake_by(upkeep_.urge());
+  } else {
+    const std::size_t all = unstaged_bytes_ + bytes + kLogEntryWeight;
+    found = use == EntryUse::kTakesSpace ? log_.room(all) : log_.upkeep_room(all);
+  }
+  if (found == storage::Room::kReady) return found;
+  missed_ = bytes;
+  host_.on_room_missed();
+  return found;
+}
+
+Error LogRoom::error() const {
+  const auto& error = log_.prepare_error();
+  const std::string why = error ? error->message() : std::string("no segment can be prepared");
+  if (error && error->code() != Errc::kNoSpace) {
+    return {is_shortage(*error) ? error->code() : Errc::kUnavailable,
+            fmt::format("group {}: the next segment cannot be prepared: {}", group_.value(), why)};
+  }
+  return {Errc::kNoSpace,
+          fmt::format("the disk is full: {}; trim or delete streams, or make room", why)};
+}
+
+bool LogRoom::awaited() {
+  if (!missed_) return false;
+  const std::uint64_t steps = log_.preparation_steps();
+  const bool answered = std::exchange(preparation_steps_, steps) != steps;
+  // (Where a checkpoint is waited for, that is no answer.)
+  if (answered && !upkeep_.behind(EntryUse::kTakesSpace)) host_.on_room_progress();
+  // What came too late for one entry is there for the next.
+  const storage::Room found = room(*missed_);
+  const bool refused = found == storage::Room::kNoSpace || found == storage::Room::kFailed;
+  if (found == storage::Room::kReady || (refused && answered)) {
+    missed_.reset();
+    return false;
+  }
+  // A checkpoint that failed is tried again in a while.
+  return !upkeep_.behind(EntryUse::kTakesSpace) || upkeep_.checkpoints().busy();
+}
+
+void LogRoom::receive(raft::Message message) {
+  const std::size_t bytes = room_needed(message);
+  if (bytes == 0) return host_.step(std::move(message));
+  if (buggify(Buggify::kServerEntriesDropped)) return;
+  if (incoming_.empty()) {
+    switch (room(bytes)) {
+      case storage::Room::kReady:
+        return host_.step(std::move(message));
+      case storage::Room::kPreparing:
+        if (!upkeep_.stall()) break;
+        [[fallthrough]];
+      case storage::Room::kNoSpace:
+      case storage::Room::kFailed:
+        // What is left out is lost, as far as the leader can tell; it goes on trying.
+        if (keep_what_gives_space(message)) host_.step(std::move(message));
+        return;
+    }
+  }
+  if (incoming_bytes_ + bytes > kIncomingBytesMax) return;
+  incoming_bytes_ += bytes;
+  incoming_.push_back(std::move(message));
+  host_.wake_by(ports_.now().monotonic_us + kIncomingPollUs);
+}
+
+void LogRoom::receive_waiting() {
+  while (!incoming_.empty()) {
+    const std::size_t bytes = room_needed(incoming_.front());
+    const storage::Room found = room(bytes);
+    if (found == storage::Room::kPreparing && !upkeep_.stall()) return;
+    raft::Message message = std::move(incoming_.front());
+    incoming_.pop_front();
+    incoming_bytes_ -= bytes;
+    if (found == storage::Room::kReady) host_.step(std::move(message));
+  }
+}
+
+void LogRoom::drop_waiting() {
+  incoming_.clear();
+  incoming_bytes_ = 0;
+}
+
+bool LogRoom::keep_what_gives_space(raft::Message& message) {
+  std::vector<Entry>& entries = std::get<raft::AppendEntries>(message.body).entries;
+  std::size_t bytes = 0;
+  auto end = entries.begin();
+  for (; end != entries.end() && end->header.kind != EntryKind::kBatch; ++end) {
+    const std::size_t more = end->payload.size() + kLogEntryWeight;
+    if (bytes + more > kReserveBytes) break;
+    bytes += more;
+  }
+  if (bytes == 0 || room(bytes, EntryUse::kGivesSpaceBack) != storage::Room::kReady) return false;
+  entries.erase(end, entries.end());
+  return true;
+}
+
+void LogRoom::on_preparation() {
+  const auto& error = log_.prepare_error();
+  if (!error) {
+    told_trouble_.reset();
+    ports_.report(Severity::kInfo,
+                  fmt::format("group {}: segments can be prepared again", group_.value()));
+    return;
+  }
+  const std::int64_t now = ports_.now().monotonic_us;
+  retry_preparation_at_ = now + kPrepareRetryUs;
+  host_.wake_by(*retry_preparation_at_);
+  // By its kind: figures and names of files are others every time.
+  const bool full = error->code() == Errc::kNoSpace;
+  if (told_trouble_ && told_trouble_->code == error->code() &&
+      now < told_trouble_->at + kTroubleEveryUs) {
+    return;
+  }
+  told_trouble_ = Told{.code = error->code(), .at = now};
+  ports_.report(
+      full ? Severity::kWarn : Severity::kError,
+      fmt::format("group {}: the next segment cannot be prepared, and is tried again every "
+                  "second; appends go on while the present one has room: {}",
+                  group_.value(), error->describe()));
+}
+
+std::optional<std::int64_t> LogRoom::retry_preparation(const Now& now) {
+  if (!log_.prepare_error()) retry_preparation_at_.reset();
+  if (retry_preparation_at_ && *retry_preparation_at_ <= now.monotonic_us) {
+    // Before it is tried, which may end at once.
+    retry_preparation_at_ = now.monotonic_us + kPrepareRetryUs;
+    log_.retry_preparation();
+  }
+  return retry_preparation_at_;
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,115 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/messages.h"
+#include "server/base/env.h"
+#include "server/replica/housekeeper.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+// Decides whether a replica's log has room for more entries, and deals with the lack of it.
+//
+// There is no room while the next segment is prepared, while too much log waits for a checkpoint,
+// and on a full disk. Entries from the leader wait here if room is coming. Otherwise they are
+// dropped, and the leader sends them again. A failed preparation is reported and repeated.
+//
+// A part of a replica; called from its lane.
+class LogRoom {
+ public:
+  // Limit for entries from the leader that wait while a segment is prepared. Further ones are
+  // dropped; the leader sends them again.
+  static constexpr std::size_t kIncomingBytesMax = std::size_t{32} << 20;
+  // How often the waiting entries are tried again.
+  static constexpr std::int64_t kIncomingPollUs = 500;
+  // Pause before a failed preparation of a segment is repeated.
+  static constexpr std::int64_t kPrepareRetryUs = 1'000'000;
+  // How often a lasting failure is reported again.
+  static constexpr std::int64_t kTroubleEveryUs = 60'000'000;
+
+  // Implemented by the replica.
+  class Host {
+   public:
+    virtual ~Host() = default;
+    // Passes a message to the core.
+    virtual void step(raft::Message message) = 0;
+    // An entry has found no room: a wait for the disk begins.
+    virtual void on_room_missed() = 0;
+    // The disk has done a step towards room.
+    virtual void on_room_progress() = 0;
+    virtual void wake_by(std::int64_t monotonic_us) = 0;
+  };
+
+  // The references must outlive this object.
+  struct Parts {
+    GroupId group;
+    Ports& ports;
+    storage::Log& log;
+    Upkeep& upkeep;
+  };
+  LogRoom(const Parts& parts, Host& host);
+
+  // Returns whether the log has room for another `bytes` of entries, in addition to the proposed
+  // entries that are not staged yet.
+  [[nodiscard]] storage::Room room(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
+  void on_proposed(std::size_t bytes) { unstaged_bytes_ += bytes; }
+  void on_staged() { unstaged_bytes_ = 0; }
+  [[nodiscard]] std::size_t unstaged_bytes() const { return unstaged_bytes_; }
+  // The error for requests refused because room() returned kNoSpace or kFailed.
+  [[nodiscard]] Error error() const;
+
+  // An entry has found no room, and awaited() has not seen any since.
+  [[nodiscard]] bool missed() const { return missed_.has_value(); }
+  // Looks for that room again. True if the disk may still provide it: a segment or a checkpoint is
+  // being written.
+  [[nodiscard]] bool awaited();
+
+  // Passes a message on as soon as its entries have room, in the order of arrival.
+  void receive(raft::Message message);
+  // Passes on the waiting ones that have room now.
+  void receive_waiting();
+  [[nodiscard]] bool waiting() const { return !incoming_.empty(); }
+  [[nodiscard]] std::size_t incoming_bytes() const { return incoming_bytes_; }
+  void drop_waiting();
+
+  // The preparation of a segment has failed, or works again.
+  void on_preparation();
+  // Repeats a failed preparation if that is due. Returns the time of the next attempt.
+  [[nodiscard]] std::optional<std::int64_t> retry_preparation(const Now& now);
+
+ private:
+  // The log has no room for the entries of `message`. Keeps only the first ones if they free space
+  // or are a new leader's no-op, and the reserve has room for them. Returns false if it has not.
+  bool keep_what_gives_space(raft::Message& message);
+
+  const GroupId group_;
+  Ports& ports_;
+  storage::Log& log_;
+  Upkeep& upkeep_;
+  Host& host_;
+
+  // Bytes of the entries that are proposed and not staged.
+  std::size_t unstaged_bytes_ = 0;
+  // The bytes that found no room, and the log's count of preparation steps at the last check.
+  std::optional<std::size_t> missed_;
+  std::uint64_t preparation_steps_ = 0;
+
+  std::deque<raft::Message> incoming_;
+  std::size_t incoming_bytes_ = 0;
+
+  // The last reported reason why the log cannot grow.
+  struct Told {
+    Errc code;
+    std::int64_t at;
+  };
+  std::optional<Told> told_trouble_;
+  std::optional<std::int64_t> retry_preparation_at_;
+};
+
+}  // namespace lignum::server

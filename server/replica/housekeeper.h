@@ -1,0 +1,123 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/base/state_machine.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+// Whether an entry takes disk space or frees some, sooner or later. Entries that free space are
+// still admitted if the disk is full (storage::Log::upkeep_room).
+enum class EntryUse : std::uint8_t { kTakesSpace, kGivesSpaceBack };
+
+// Bytes added to the payload of an entry when log bytes are counted.
+inline constexpr std::size_t kLogEntryWeight = 192;
+
+// Starts the checkpoints of a replica's state and the cleaning of its log.
+//
+// A part of a replica; called from its lane. A checkpoint starts after kCheckpointLogBytes of log
+// were applied since the last one. The log after the last durable checkpoint must be replayed at
+// the next start and cannot be cleaned, and its changes of the state stay in memory. So it is
+// bounded (rule D1): at the limit new entries must wait (behind()).
+//
+// Such a checkpoint has an image only if the log has segments to free, which needs two images above
+// them (rule D2), and after kCheckpointsPerImageMax without one.
+class Upkeep {
+ public:
+  static constexpr std::size_t kCheckpointLogBytes = std::size_t{32} << 20;
+  static constexpr std::size_t kCheckpointBacklogMax = 2 * kCheckpointLogBytes;
+  // Bounds the log that is replayed if the state store is lost: 1 GiB.
+  static constexpr int kCheckpointsPerImageMax = 32;
+  static constexpr std::int64_t kCheckpointRetryUs = 1'000'000;
+
+  struct Parts {
+    GroupId group;
+    Ports& ports;
+    storage::Log& log;
+    StateMachine& machine;
+    // The last entry applied to `machine`. Read at the start of each checkpoint.
+    const AppliedMark& applied;
+    std::unique_ptr<Checkpoints> checkpoints;
+    // Returns the index above which entries must not be cleaned, because a follower that is
+    // receiving a snapshot needs them next. Empty if there is none.
+    std::function<std::optional<Index>()> pinned;
+    // Called on the lane after each checkpoint or cleaning.
+    std::function<void()> ended;
+  };
+  explicit Upkeep(Parts parts);
+
+  // Counts applied bytes of log.
+  void applied(std::size_t bytes);
+  // Starts a checkpoint if enough log was applied.
+  void checkpoint_if_due();
+  // Starts a checkpoint and an image, unless one is running or the state is imaged().
+  void checkpoint();
+  // The newest checkpoint and the newest image have everything that is applied.
+  [[nodiscard]] bool imaged() const;
+  // The same, even if nothing was applied, because there is no usable image.
+  void make_image();
+  // Starts nothing until restored(), because a snapshot is about to replace log and state.
+  void hold() { held_ = true; }
+  // The snapshot is installed. The state is that of `applied` and has its own image.
+  void restored();
+  // Starts cleaning the log, unless it is running already.
+  void clean();
+  // Starts no further cleaning. Checkpoints are still made.
+  void stop() { stopping_ = true; }
+  // Starts nothing any more, because the replica has halted.
+  void halt() { halted_ = true; }
+
+  // True if so much log waits for a checkpoint that entries of this use must wait, too.
+  [[nodiscard]] bool behind(EntryUse use) const;
+  // Starts a checkpoint, unless one is running or the last attempt was less than kCheckpointRetryUs
+  // ago. Returns when to try again.
+  std::int64_t urge();
+  // If entries must wait (behind()) and the last checkpoint failed: its error, kNoSpace or
+  // kUnavailable.
+  [[nodiscard]] std::optional<Error> stall() const;
+  // The last checkpoint failed. A stop then continues without one.
+  [[nodiscard]] bool failed() const { return error_.has_value(); }
+  // A checkpoint or a cleaning is running.
+  [[nodiscard]] bool busy() const { return checkpoints_->busy() || clean_job_ != nullptr; }
+
+  [[nodiscard]] const Checkpoints& checkpoints() const { return *checkpoints_; }
+
+ private:
+  // With an image if one is of use.
+  void begin_routine();
+  void begin(Checkpoints::Image image);
+
+  const GroupId group_;
+  Ports& ports_;
+  storage::Log& log_;
+  StateMachine& machine_;
+  const AppliedMark& applied_;
+  std::unique_ptr<Checkpoints> checkpoints_;
+  std::function<std::optional<Index>()> pinned_;
+  std::function<void()> ended_;
+  // Bytes of log applied since the start of the last checkpoint; since the last durable checkpoint;
+  // and the part of the latter that the running checkpoint contains.
+  std::size_t bytes_since_checkpoint_ = 0;
+  std::size_t bytes_unsaved_ = 0;
+  std::size_t bytes_being_saved_ = 0;
+  int checkpoints_without_image_ = 0;
+  std::optional<Error> error_;
+  std::int64_t next_try_ = 0;
+  // Set while a cleaning is running.
+  std::unique_ptr<storage::FlushJob> clean_job_;
+  bool stopping_ = false;
+  bool halted_ = false;
+  bool held_ = false;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

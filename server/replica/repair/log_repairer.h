@@ -1,0 +1,194 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/peer/repair_messages.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/replica/repair/snapshot_fetcher.h"
+#include "storage/io/file.h"
+#include "storage/log/corruption_map.h"
+#include "storage/log/log_position.h"
+#include "storage/log/log_repair.h"
+
+namespace lignum::server {
+
+// Repairs the damaged log of a replica with entries from the other members of the group (rules I).
+// storage/log/log_repair.h finds out what is missing; this class asks the members for it, one after
+// the other. Any member can supply entries, even one with a damaged log.
+//
+//     survey ─► advance ─► ask ─► reply ─► add ─┐       nothing missing ─► whole
+//                  ▲        ▲                   │       (the group is opened again)
+//                  ├────────┴───────────────────┘
+//                  │        no entries, or no reply: ask the next member
+//                  └── a new log from an image ◄── no member has the entries
+//                                                  (snapshot_fetcher.h)
+//
+// During the repair the replica does not vote, acknowledge or campaign. It still supplies the sound
+// parts of its log to other members.
+//
+// If the log does not show how far it reached, only a leader can tell its end (repair_source.h).
+//
+// If no member has the missing entries any more, because they were cleaned everywhere or never
+// committed, the log is made again from the state of a sound member and the log up to it. A state
+// is also fetched if the log is sound but no state on this node reaches its beginning. If no member
+// has a state, the group stays halted on this node, and the operator is told. The members are asked
+// again for ever, because the one that has it may be down.
+//
+// If the disk failed to read a part of the log, the log is also checked again from time to time,
+// because that problem may pass.
+//
+// Owned by the group host, on the group's lane. Input and output run on its pools, one piece at a
+// time.
+class LogRepairer {
+ public:
+  // Limit for the members that are asked. Further ones are ignored.
+  static constexpr std::size_t kPeersMax = 16;
+  // How long to wait for a reply.
+  static constexpr std::uint32_t kAnswerTicks = 10;
+  // Pause after a round in which no member had the missing part, and after a failure.
+  static constexpr std::uint32_t kRoundTicks = 10;
+  // Pause before a complete log that could not be opened is tried again. Doubles up to the maximum.
+  static constexpr std::uint32_t kReopenTicks = 100;
+  static constexpr std::uint32_t kReopenTicksMax = 400;
+  // Pause after a failure for lack of disk space.
+  static constexpr std::uint32_t kNoSpaceTicks = 100;
+  // While a log is made again from a state: after this many rounds without new entries, a newer
+  // state is fetched.
+  static constexpr std::uint32_t kAnewRounds = 20;
+  // If the disk failed to read a part of the log: rounds without success before the log is checked
+  // again. Doubles each time, because the check reads the whole log.
+  static constexpr std::uint32_t kLookRounds = 5;
+  static constexpr std::uint32_t kLookRoundsMax = 320;
+  // How often the operator is told that a part is still missing.
+  static constexpr std::int64_t kTellEveryUs = 60'000'000;
+
+  struct Parts {
+    GroupId group;
+    GroupIncarnation incarnation;
+    ReplicaId self;
+    // The newest recovery from a lost quorum that this replica knows.
+    std::uint64_t recovery = 0;
+    // Set if the log is sound and begins at this entry, but no state on this node reaches it. The
+    // state of another member is fetched and used when the log is opened. With `make_anew` the log
+    // is made again from that state, because an earlier one did not help.
+    std::optional<Index> state_from{};
+    bool make_anew = false;
+    // The known members of the group. Members that send messages are added.
+    std::vector<ReplicaId> peers;
+    Ports& ports;
+    // Checks the log. Runs on the background pool. Empty: the log only has to be opened again.
+    std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
+    // Opens the directory of the group's images. Runs on the background pool.
+    std::function<Result<std::shared_ptr<storage::Directory>>()> images;
+    // Returns the error if a sync of one of the group's directories failed.
+    std::function<std::optional<Error>()> sync_error;
+    std::int64_t tick_us = 50'000;
+    std::size_t piece_bytes = net::kRepairPieceBytes;
+    // Called once when the log is complete, on the lane, from a posted task. `mended`: something
+    // was repaired.
+    std::function<void(bool mended)> whole;
+  };
+  explicit LogRepairer(Parts parts);
+
+  // Starts the repair after this many ticks.
+  void start(std::uint32_t after_ticks = 0);
+  // Handles a message from another member.
+  void receive(net::PeerMessage message);
+  // Stops the repair. Posts `done` when no work is running. whole() is not called after it.
+  void stop(Task done);
+
+ private:
+  // The data that the pool works on, one piece of work at a time.
+  struct Bench {
+    std::unique_ptr<storage::LogRepair> repair;
+    std::optional<storage::MissingRange> missing;
+    // The staged state that the log is made again from. It becomes an image later.
+    std::optional<storage::LogMark> state;
+  };
+  // Continues the repair. When the log has reached the staged state, that becomes an image.
+  [[nodiscard]] static Result<void> advance(Bench& bench, const Parts& parts);
+
+  void begin();
+  // The preparing thread may still write a segment of the log that was open before, to file names
+  // that the repair uses. Waits for it, then begins.
+  void outlast_preparation();
+  // Runs `step` on the repair, then continues until something is missing.
+  void work(std::move_only_function<Result<void>(storage::LogRepair&)> step);
+  void run(Work work, std::function<void(const Result<void>&)> then, Pool pool = Pool::kBackground);
+  void worked(const Result<void>& outcome);
+  void add(std::vector<storage::KeptItem> items);
+  void rest();
+  // Has the log checked again after this round, if that may help and is due.
+  void look_again();
+  void fetch_state();
+  void fetched(const std::optional<storage::LogMark>& mark);
+  // Declares the log complete at its current end.
+  void end_here();
+  // A write or sync failed, so the process must end.
+  void disk_failed(const Error& error);
+  void fail_with(const Error& error);
+  void ask();
+  void ask_next();
+  void on_reply(net::RepairReply reply);
+  void on_request(const net::RepairRequest& request);
+  void send(net::RepairReply reply);
+  void on_timer();
+  void tell();
+  [[nodiscard]] std::string describe_missing() const;
+  // The first entry of the log whose state is missing.
+  [[nodiscard]] std::uint64_t state_from() const {
+    return parts_.state_from.value_or(Index(1)).value();
+  }
+  void finish();
+
+  Parts parts_;
+  RepairImageFetch fetch_;
+  std::shared_ptr<Bench> bench_ = std::make_shared<Bench>();
+  std::shared_ptr<const storage::LogSurvey> survey_;
+  // The range that the members are asked for. Used on the lane.
+  std::optional<storage::MissingRange> missing_;
+  bool busy_ = false;
+  // See outlast_preparation().
+  bool outlasted_ = false;
+  bool answering_ = false;
+  // The log is complete, but the state before it is missing.
+  bool state_missing_ = false;
+  // The log is being made again from a fetched state.
+  bool anew_ = false;
+  bool mended_ = false;
+  bool over_ = false;
+  // Index into parts_.peers of the member that is asked, and the number of members without the
+  // range since the last progress.
+  std::size_t peer_ = 0;
+  std::size_t refusals_ = 0;
+  // At least one of them replied that it has nothing.
+  bool denied_ = false;
+  // Rounds without progress while the log is made again.
+  std::uint32_t idle_rounds_ = 0;
+  // Rounds until the next check of the log, and until the one after it.
+  std::uint32_t look_in_rounds_ = kLookRounds;
+  std::uint32_t look_every_rounds_ = kLookRounds;
+  std::uint64_t number_ = 0;
+  std::uint64_t first_number_ = 0;
+  // Set while waiting for a reply or for the end of a pause.
+  std::optional<std::uint32_t> ticks_left_;
+  bool resting_ = false;
+  // If the end of the log is unknown: where a leader's log ended when it first replied.
+  std::optional<Index> goal_;
+  bool ended_ = false;
+  std::optional<std::int64_t> told_at_;
+  std::optional<std::int64_t> warned_at_;
+  Task stopped_;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,66 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "storage/log/log.h"
+
+namespace lignum::server {
+
+// The speed of the scrubber: at most one megabyte per second, and one pass per day.
+struct ScrubPace {
+  std::size_t piece_bytes = std::size_t{1} << 20;
+  std::int64_t piece_every_us = 1'000'000;
+  std::int64_t pass_every_us = std::int64_t{86'400} * 1'000'000;
+};
+
+// Reads the whole log of a replica regularly to find damage while other members still have the
+// damaged entries (docs/design/0007-repair-of-damaged-ranges.md).
+//
+// A pass reads everything that is kept and durable, piece by piece with pauses, on the cold
+// readers, and verifies every checksum. A read error is tried again a few times and then counts as
+// damage, because otherwise the rest of the log would never be checked.
+//
+// Part of a replica in a group with several members; called from its lane.
+class LogScrubber {
+ public:
+  // Failed reads of one place before it counts as damaged.
+  static constexpr std::uint32_t kTriesMax = 5;
+
+  struct Parts {
+    Ports& ports;
+    storage::Log& log;
+    ScrubPace pace;
+    // The log is damaged, or cannot be read.
+    std::function<void(const Error&)> damaged;
+  };
+  explicit LogScrubber(Parts parts);
+
+  // Starts to read the next piece if that is due. `now` is the monotonic time in microseconds.
+  void tick(std::int64_t now);
+  // A piece is being read.
+  [[nodiscard]] bool busy() const { return busy_; }
+  [[nodiscard]] std::uint64_t passes() const { return passes_; }
+
+ private:
+  void on_read(const Result<Index>& reached, Index to);
+
+  const Parts parts_;
+  // Everything up to this entry was read in this pass.
+  Index at_;
+  std::int64_t next_at_ = 0;
+  std::int64_t pass_began_ = 0;
+  std::uint64_t passes_ = 0;
+  // Failed reads since the last successful one.
+  std::uint32_t failed_ = 0;
+  bool busy_ = false;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,76 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <set>
+
+#include "net/peer/repair_messages.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "server/base/env.h"
+#include "server/base/waiters.h"
+#include "storage/io/file.h"
+#include "storage/log/log.h"
+#include "storage/node/snapshot_file_transfer.h"
+
+namespace lignum::server {
+
+// Sends entries of a sound replica's log, or its newest image, to a member with a damaged log
+// (net/peer/repair_messages.h, rules I).
+//
+// Any replica sends entries. If the damaged member does not know how far its own log reached, only
+// a leader replies, after a majority has confirmed its leadership since the request. Its log
+// contains everything that was committed, or can still be committed, with the help of the lost
+// entries (docs/design/0007-repair-of-damaged-ranges.md).
+//
+// Snapshots (snapshot_sender.h) read the same way but have their own messages, because only a
+// leader sends one, within a Raft session, and it replaces the log instead of filling its gaps.
+//
+// One piece of log is read for each member at a time, and one piece of an image. The image stays
+// open while it is requested, so it cannot disappear. Part of a replica; called from its lane.
+class RepairAnswers {
+ public:
+  // An image is closed after this time without a request.
+  static constexpr std::uint32_t kIdleTicks = 200;
+
+  struct Parts {
+    GroupId group;
+    GroupIncarnation incarnation;
+    Ports& ports;
+    storage::Log& log;
+    storage::Directory& images;
+    const raft::Core& core;
+    std::size_t piece_bytes = net::kRepairPieceBytes;
+    // See Replica::confirm_read.
+    std::function<void(ReadWaiters::Callback)> confirm;
+    // This log cannot be read either.
+    std::function<void(const Error&)> damaged;
+    // No image reaches this entry. Requests a new one if the entry has been applied.
+    std::function<void(Index)> need_image;
+  };
+  explicit RepairAnswers(Parts parts);
+
+  void on_request(const net::RepairRequest& request);
+  void on_request(const net::RepairImageRequest& request);
+  void tick();
+
+ private:
+  void answer(const net::RepairRequest& request, net::RepairReply reply);
+  void answer_end(net::RepairReply reply);
+  // Runs `fill` on the pool, then sends `reply`.
+  void read(net::RepairReply reply, std::move_only_function<Result<void>(net::RepairReply&)> fill);
+  template <class Reply>
+  void send(Reply reply);
+
+  const Parts parts_;
+  std::set<ReplicaId> busy_;
+  std::shared_ptr<const storage::ImageSource> image_;
+  bool reads_image_ = false;
+  std::uint32_t idle_ticks_ = 0;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

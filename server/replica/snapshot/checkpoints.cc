@@ -1,0 +1,375 @@
+#include "server/replica/snapshot/checkpoints.h"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <expected>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/base/state_machine.h"
+#include "storage/format/byte_order.h"
+#include "storage/io/file.h"
+#include "storage/log/log_position.h"
+#include "storage/log/segmented_log.h"
+#include "storage/node/snapshot_file.h"
+#include "storage/node/snapshot_file_transfer.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::server {
+
+namespace {
+
+// What is damaged is done without; that it could not be opened for want of descriptors says nothing
+// of it, and is passed on.
+template <class T>
+Result<void> lived_with(const Result<T>& read) {
+  if (!read && read.error().code() == Errc::kTooManyFiles) return std::unexpected(read.error());
+  return {};
+}
+
+// Sorts before every state key, so that a scan meets the mark first.
+constexpr std::string_view kMarkKey = "!";
+constexpr char kStateKey = 's';
+constexpr std::size_t kMarkBytes = 48;
+
+std::string encode_mark(const AppliedMark& mark, GroupIncarnation incarnation) {
+  std::array<std::byte, kMarkBytes> bytes{};
+  store_le<std::uint64_t>(bytes, 0, incarnation.value());
+  store_le<std::uint64_t>(bytes, 8, mark.id.term.value());
+  store_le<std::uint64_t>(bytes, 16, mark.id.index.value());
+  store_le<std::int64_t>(bytes, 24, mark.append_time);
+  store_le<std::uint64_t>(bytes, 32, mark.chain.low);
+  store_le<std::uint64_t>(bytes, 40, mark.chain.high);
+  std::string text(kMarkBytes, '\0');
+  std::memcpy(text.data(), bytes.data(), kMarkBytes);
+  return text;
+}
+
+Result<AppliedMark> decode_mark(std::string_view text, GroupIncarnation incarnation) {
+  if (text.size() != kMarkBytes) return fail(Errc::kCorrupt, "the applied mark has a wrong size");
+  const Bytes bytes = std::as_bytes(std::span(text.data(), text.size()));
+  if (load_le<std::uint64_t>(bytes, 0) != incarnation.value()) {
+    return fail(Errc::kCorrupt, "the checkpoint belongs to another group");
+  }
+  return AppliedMark{.id = {.term = Term(load_le<std::uint64_t>(bytes, 8)),
+                            .index = Index(load_le<std::uint64_t>(bytes, 16))},
+                     .append_time = load_le<std::int64_t>(bytes, 24),
+                     .chain = {.low = load_le<std::uint64_t>(bytes, 32),
+                               .high = load_le<std::uint64_t>(bytes, 40)}};
+}
+
+void add_remark(std::string& remark, std::string_view text) {
+  if (!remark.empty()) remark += "; ";
+  remark += text;
+}
+
+}  // namespace
+
+Checkpoints::Checkpoints(GroupId group, GroupIncarnation incarnation, storage::StateStore& store,
+                         std::shared_ptr<storage::Directory> images, Ports& ports)
+    : group_(group),
+      incarnation_(incarnation),
+      prefix_(prefix_of(group)),
+      store_(store),
+      images_(std::move(images)),
+      ports_(ports) {}
+
+std::string Checkpoints::prefix_of(GroupId group) { return fmt::format("{:08x}/", group.value()); }
+
+Result<void> Checkpoints::take_stock(const std::vector<std::string>& names, std::string& remark) {
+  for (const std::string& name : names) {
+    const auto info = storage::read_image_info(*images_, name);
+    TRY(lived_with(info));
+    if (info && info->incarnation == incarnation_) {
+      kept_.push_back(info->applied.index);
+    } else {
+      add_remark(remark,
+                 info ? fmt::format("image {} is of another group", name) : info.error().message());
+    }
+  }
+  std::ranges::sort(kept_);
+  return {};
+}
+
+Result<storage::LogEvidence> Checkpoints::evidence() const {
+  storage::LogEvidence found;
+  // What of the store cannot be read is told by restore().
+  (void)store_.scan(
+      prefix_ + std::string(kMarkKey),
+      [&](std::string_view, std::string_view value) -> Result<void> {
+        const auto mark = decode_mark(value, incarnation_);
+        if (mark) {
+          found = {.index = mark->id.index,
+                   .source = "the checkpoint",
+                   .mark = storage::LogMark{
+                       .id = mark->id, .chain = mark->chain, .append_time = mark->append_time}};
+        }
+        return {};
+      });
+  TRY_ASSIGN(names, storage::list_images(*images_));
+  for (const std::string& name : names) {
+    const auto info = storage::read_image_info(*images_, name);
+    TRY(lived_with(info));
+    // What the disk refuses may be whole, and read well a moment later: until then its name tells.
+    if (!info && info.error().code() != Errc::kCorrupt &&
+        storage::image_index(name) > found.index) {
+      found = {.index = storage::image_index(name),
+               .source = fmt::format("the name of the image {}, which the disk refuses,", name)};
+    }
+    if (!info || info->incarnation != incarnation_ || info->applied.index <= found.index) continue;
+    found = {.index = info->applied.index,
+             .source = fmt::format("the image {}", name),
+             .mark = storage::LogMark{
+                 .id = info->applied, .chain = info->chain, .append_time = info->append_time}};
+  }
+  return found;
+}
+
+std::vector<ReplicaId> Checkpoints::members() const {
+  std::vector<ReplicaId> found;
+  (void)store_.scan(prefix_ + kStateKey + std::string(ConfiguredState::kKey),
+                    [&found](std::string_view, std::string_view value) -> Result<void> {
+                      TRY_ASSIGN(config, ConfiguredState::decode(value));
+                      found = config.membership.members();
+                      return {};
+                    });
+  return found;
+}
+
+Result<Checkpoints::Restored> Checkpoints::restore(StateMachine& machine, Index log_floor,
+                                                   Index log_last) {
+  Restored restored;
+  const auto fits = [&](const AppliedMark& mark) {
+    return mark.id.index.next() >= log_floor && mark.id.index <= log_last;
+  };
+  TRY_ASSIGN(names, storage::list_images(*images_));
+  TRY(take_stock(names, restored.remark));
+  std::erase_if(kept_, [&](Index index) { return index.next() < log_floor || index > log_last; });
+
+  auto from_store = restore_from_store(machine);
+  TRY(lived_with(from_store));
+  if (!from_store && is_shortage(from_store.error())) {
+    add_remark(restored.remark, from_store.error().message());
+    rewrite_ = true;
+  } else if (!from_store) {
+    add_remark(restored.remark, from_store.error().message());
+    restored.store_damaged = true;
+    rewrite_ = true;
+  } else if (const auto& mark = *from_store;
+             mark && fits(*mark) && (kept_.empty() || kept_.back() <= mark->id.index)) {
+    restored.mark = *mark;
+    checkpoint_ = mark->id.index;
+    return restored;
+  } else if (mark && mark->id.index > log_last) {
+    // Only what is durable is applied: the log once reached further than it does now.
+    machine.reset();
+    return fail(Errc::kCorrupt,
+                fmt::format("the log ends at entry {}, but the checkpoint has applied entry {}: "
+                            "entries that were flushed are missing",
+                            log_last.value(), mark->id.index.value()));
+  } else if (mark) {
+    add_remark(restored.remark,
+               fmt::format("the checkpoint stands at entry {}, before the newest image",
+                           mark->id.index.value()));
+    rewrite_ = true;
+  }
+
+  for (const std::string& name : names) {
+    machine.reset();
+    const auto mark = restore_from_image(machine, name);
+    if (mark && fits(*mark)) {
+      restored.mark = *mark;
+      rewrite_ = true;
+      return restored;
+    }
+    TRY(lived_with(mark));
+    add_remark(restored.remark,
+               mark ? fmt::format("the image {} stands at entry {} of a log from {} to {}", name,
+                                  mark->id.index.value(), log_floor.value(), log_last.value())
+                    : mark.error().message());
+  }
+  machine.reset();
+  if (log_floor <= Index(1)) return restored;
+  out_of_reach_ = true;
+  return fail(
+      Errc::kCorrupt,
+      fmt::format("the log begins at entry {} and no checkpoint or image reaches it{}",
+                  log_floor.value(), restored.remark.empty() ? "" : " (" + restored.remark + ")"));
+}
+
+Result<std::optional<AppliedMark>> Checkpoints::restore_from_store(StateMachine& machine) const {
+  std::optional<AppliedMark> mark;
+  machine.reset();
+  const Result<void> scanned =
+      store_.scan(prefix_, [&](std::string_view key, std::string_view value) -> Result<void> {
+        key.remove_prefix(prefix_.size());
+        if (key == kMarkKey) {
+          TRY_ASSIGN(decoded, decode_mark(value, incarnation_));
+          mark = decoded;
+          return {};
+        }
+        if (!mark || key.empty() || key.front() != kStateKey) {
+          return fail(Errc::kCorrupt, "a checkpoint without its mark");
+        }
+        return machine.restore(key.substr(1), value);
+      });
+  if (!scanned) {
+    machine.reset();
+    if (is_shortage(scanned.error())) return std::unexpected(scanned.error());
+    return fail(Errc::kCorrupt, fmt::format("state store: {}", scanned.error().message()));
+  }
+  return mark;
+}
+
+Result<AppliedMark> Checkpoints::restore_from_image(StateMachine& machine,
+                                                    std::string_view name) const {
+  const auto info =
+      storage::read_image(*images_, name, [&machine](std::string_view key, std::string_view value) {
+        return machine.restore(key, value);
+      });
+  if (!info) {
+    machine.reset();
+    return std::unexpected(info.error());
+  }
+  if (info->incarnation != incarnation_) {
+    machine.reset();
+    return fail(Errc::kCorrupt, fmt::format("image {} is of another group", name));
+  }
+  return AppliedMark{.id = info->applied, .append_time = info->append_time, .chain = info->chain};
+}
+
+Result<std::string> Checkpoints::settle_snapshot(const storage::EntryLookup& id_at) {
+  TRY_ASSIGN(left, images_->exists(storage::kImagePartName));
+  if (!left) return std::string();
+  TRY_ASSIGN(index, storage::settle_staged_image(*images_, incarnation_, id_at));
+  return index ? fmt::format("the image of a snapshot up to entry {} had arrived; it is kept",
+                             index->value())
+               : std::string("a snapshot that was being received was given up");
+}
+
+void Checkpoints::restored(Index index) {
+  CHECK(!busy_);
+  kept_ = {index};
+  checkpoint_ = Index(0);
+  rewrite_ = true;
+}
+
+void Checkpoints::store_was_replaced() {
+  rewrite_ = true;
+  checkpoint_ = Index(0);
+}
+
+void Checkpoints::begin(const AppliedMark& mark, StateMachine& machine, Image image,
+                        WorkDone done) {
+  CHECK(!busy_);
+  busy_ = true;
+  auto plan = std::make_shared<Plan>();
+  plan->info = {.group = group_,
+                .incarnation = incarnation_,
+                .applied = mark.id,
+                .chain = mark.chain,
+                .append_time = mark.append_time};
+  plan->rewrite = std::exchange(rewrite_, false);
+  plan->stored = checkpoint_;
+  // The store is dropped before it is written anew, and the state must survive a crash in between.
+  plan->image = image == Image::kNeeded || plan->rewrite;
+  plan->batch = machine.take_changes();
+  if (plan->rewrite) {
+    plan->batch.clear();
+    machine.for_each([&plan](std::string_view key, std::string_view value) {
+      plan->batch.push_back({.key = std::string(key), .value = std::string(value)});
+    });
+  }
+  for (storage::StateWrite& change : plan->batch) change.key.insert(0, prefix_ + kStateKey);
+  plan->batch.push_back(
+      {.key = prefix_ + std::string(kMarkKey), .value = encode_mark(mark, incarnation_)});
+  ports_.run(
+      Pool::kBackground, [this, plan] { return write(*plan); },
+      [this, plan, alive = lifetime_.flag(),
+       done = std::move(done)](const Result<void>& outcome) mutable {
+        if (*alive) completed(*plan, outcome, std::move(done));
+      });
+}
+
+Result<void> Checkpoints::write(Plan& plan) const {
+  // The image first: it is what proves how far the log reached where the store is lost.
+  if (plan.image) TRY(write_image(plan));
+  auto stored = write_store(plan);
+  plan.store_behind = !stored && stored.error().code() == Errc::kNoSpace;
+  if (!plan.store_behind) return stored;
+  return std::exchange(plan.image, true) ? Result<void>() : write_image(plan);
+}
+
+// Merges two sorted lists: the pairs of the store, and the batch.
+Result<void> Checkpoints::write_image(const Plan& plan) const {
+  const std::size_t key_at = prefix_.size() + 1;
+  std::map<std::string_view, const std::optional<std::string>*> changes;
+  for (const storage::StateWrite& change : std::span(plan.batch).first(plan.batch.size() - 1)) {
+    changes.insert_or_assign(change.key, &change.value);
+  }
+  TRY_ASSIGN(writer, storage::ImageWriter::create(*images_, plan.info));
+  const auto add_changes = [&](auto end) -> Result<void> {
+    for (auto at = changes.begin(); at != end; at = changes.erase(at)) {
+      const std::optional<std::string>& value = *at->second;
+      if (value) TRY(writer->add(at->first.substr(key_at), *value));
+    }
+    return {};
+  };
+  Index stored;
+  const auto add_stored = [&](std::string_view key, std::string_view value) -> Result<void> {
+    if (key.substr(prefix_.size()) == kMarkKey) {
+      TRY_ASSIGN(mark, decode_mark(value, incarnation_));
+      stored = mark.id.index;
+      return {};
+    }
+    TRY(add_changes(changes.lower_bound(key)));
+    return changes.contains(key) ? Result<void>() : writer->add(key.substr(key_at), value);
+  };
+  if (!plan.rewrite) {
+    TRY(store_.scan(prefix_, add_stored));
+    // A batch that was refused for lack of room may be there all the same.
+    if (stored != plan.stored && stored != plan.info.applied.index) {
+      return fail(Errc::kCorrupt, fmt::format("the state store stands at entry {}, not at entry {}",
+                                              stored.value(), plan.stored.value()));
+    }
+  }
+  TRY(add_changes(changes.end()));
+  return writer->finish();
+}
+
+Result<void> Checkpoints::write_store(const Plan& plan) const {
+  if (plan.rewrite) TRY(store_.drop(prefix_));
+  return store_.write(plan.batch);
+}
+
+void Checkpoints::completed(const Plan& plan, const Result<void>& outcome, WorkDone done) {
+  busy_ = false;
+  if (outcome) {
+    checkpoint_ = plan.info.applied.index;
+    if (plan.image && newest_image() < checkpoint_) kept_.push_back(checkpoint_);
+    while (kept_.size() > storage::kImagesKept) kept_.erase(kept_.begin());
+  }
+  if (!outcome || plan.store_behind) rewrite_ = true;
+  done(outcome);
+}
+
+Index Checkpoints::durable_image() const {
+  return kept_.size() < storage::kImagesKept ? Index(0) : kept_.front();
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,155 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/base/state_machine.h"
+#include "storage/io/file.h"
+#include "storage/log/segmented_log.h"
+#include "storage/node/snapshot_file.h"
+#include "storage/node/snapshot_file_transfer.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::server {
+
+// The position of a state: the last applied entry, its append time, and the group chain after it.
+struct AppliedMark {
+  LogId id;
+  TimeUs append_time = 0;
+  Hash128 chain;
+  friend bool operator==(const AppliedMark&, const AppliedMark&) = default;
+};
+
+// Writes and restores the durable copies of a group's state: its pairs in the state store, and two
+// image files.
+//
+// A checkpoint is one atomic batch with the pairs that changed since the last one, and the applied
+// mark. An image is a file with all pairs at one index, so a damaged state store can be rebuilt
+// from image and log. Two verified images are kept, and the log from the older one on (rules D1 -
+// D3). Neither is ever the only copy of a record.
+//
+// An image is written only on request. Its pairs come from the store and the changes, on the pool,
+// so the lane handles only what has changed. The exception is a store that is not up to date: after
+// a failure, a snapshot or its loss, the lane copies all pairs once.
+//
+// An image alone is enough for a start. If the disk has no room for the batch, an image takes its
+// place, and the next checkpoint writes every pair.
+//
+// Owned by a replica; called from its lane. Writes run on the background pool, one at a time. A
+// failed write is reported, and the next checkpoint writes every pair. Until then the log is kept.
+class Checkpoints {
+ public:
+  // `images` is the group's own directory. References must outlive this object.
+  Checkpoints(GroupId group, GroupIncarnation incarnation, storage::StateStore& store,
+              std::shared_ptr<storage::Directory> images, Ports& ports);
+  // What the keys of a group in the state store begin with.
+  [[nodiscard]] static std::string prefix_of(GroupId group);
+
+  // Returns the highest entry that a sound checkpoint or image has applied. Only durable entries
+  // are applied, so a log that ends below it has lost entries. Called before the log is opened,
+  // because recovery must not cut the log below this entry. Fails with kIo. Blocks; only called at
+  // a start.
+  Result<storage::LogEvidence> evidence() const;
+  // Returns the members of the group at the last checkpoint. Empty if they are not known. Blocks;
+  // only called at a start.
+  [[nodiscard]] std::vector<ReplicaId> members() const;
+
+  struct Restored {
+    AppliedMark mark;
+    // A message for the operator: what was damaged, and what was used instead. Empty if nothing
+    // was.
+    std::string remark;
+    // The state store is damaged. Its owner must delete it and call store_was_replaced() for every
+    // group that shares it.
+    bool store_damaged = false;
+  };
+  // Restores `machine` to the newest sound state within (log_floor - 1 .. log_last), from the state
+  // store if possible, otherwise from an image. If log_floor is 1, an empty machine at index 0 is
+  // valid, too. An image that is newer than the store may belong to a snapshot, together with the
+  // log; then the log need not have the records that the older state shows to readers.
+  //
+  // Fails with kCorrupt if there is no such state, or if the checkpoint is above log_last, which
+  // means that records are missing. Called once, before begin(). Blocks; only called at a start.
+  Result<Restored> restore(StateMachine& machine, Index log_floor, Index log_last);
+  // restore() failed because the log begins after every stored state.
+  [[nodiscard]] bool out_of_reach() const { return out_of_reach_; }
+
+  // Completes the installation of a snapshot that a crash interrupted after the switch, or removes
+  // its staged files. Returns a message for the operator, or an empty text if there was nothing to
+  // do. Called at a start, after the log is opened and before restore().
+  Result<std::string> settle_snapshot(const storage::EntryLookup& id_at);
+
+  // A snapshot with an image at `index` was installed; all older images are gone. The next
+  // checkpoint writes every pair.
+  void restored(Index index);
+  // The directory of the images. Written to on the background pool.
+  [[nodiscard]] storage::Directory& images() const { return *images_; }
+
+  // The state store was deleted and is empty. The next checkpoint writes every pair.
+  void store_was_replaced();
+
+  [[nodiscard]] bool busy() const { return busy_; }
+  enum class Image : std::uint8_t { kNotNeeded, kNeeded };
+  // Writes a checkpoint of `machine`, whose state is that of `mark`, and an image if it is needed.
+  // Takes the changes out of `machine` at once. Calls `done` on the lane when all is durable or has
+  // failed. Precondition: !busy().
+  void begin(const AppliedMark& mark, StateMachine& machine, Image image, WorkDone done);
+
+  // The index of the newest durable image; 0 if there is none.
+  [[nodiscard]] Index newest_image() const { return kept_.empty() ? Index(0) : kept_.back(); }
+  // The index up to which the log may be cleaned: that of the older of two durable images, or 0 if
+  // there are fewer.
+  [[nodiscard]] Index durable_image() const;
+  // The index of the newest durable checkpoint.
+  [[nodiscard]] Index durable_checkpoint() const { return checkpoint_; }
+
+ private:
+  // The data that one checkpoint writes. Collected on the lane.
+  struct Plan {
+    storage::ImageInfo info;
+    // With the keys of the store. The mark is the last one.
+    std::vector<storage::StateWrite> batch;
+    // The batch has all pairs. Otherwise the store has the rest, as of entry `stored`.
+    bool rewrite = false;
+    Index stored;
+    // Also set by write(): both are if the state store has no room for the batch.
+    bool image = false;
+    bool store_behind = false;
+  };
+
+  // Finds out which images are sound.
+  Result<void> take_stock(const std::vector<std::string>& names, std::string& remark);
+  Result<std::optional<AppliedMark>> restore_from_store(StateMachine& machine) const;
+  Result<AppliedMark> restore_from_image(StateMachine& machine, std::string_view name) const;
+  [[nodiscard]] Result<void> write(Plan& plan) const;
+  [[nodiscard]] Result<void> write_image(const Plan& plan) const;
+  [[nodiscard]] Result<void> write_store(const Plan& plan) const;
+  void completed(const Plan& plan, const Result<void>& outcome, WorkDone done);
+
+  const GroupId group_;
+  const GroupIncarnation incarnation_;
+  // Prefix of this group's keys in the store.
+  const std::string prefix_;
+  storage::StateStore& store_;
+  std::shared_ptr<storage::Directory> images_;
+  Ports& ports_;
+  // Indexes of the sound image files, ascending.
+  std::vector<Index> kept_;
+  Index checkpoint_;
+  // The next checkpoint writes every pair, because the changes of a failed one are lost.
+  bool rewrite_ = false;
+  bool out_of_reach_ = false;
+  bool busy_ = false;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,138 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/peer/snapshot_messages.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/base/state_machine.h"
+#include "server/replica/log_writer.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "storage/log/log.h"
+#include "storage/log/log_position.h"
+#include "storage/log/staged_log.h"
+#include "storage/node/snapshot_file_transfer.h"
+
+namespace lignum::server {
+
+// Receives a snapshot on a follower: requests it piece by piece, stages it, verifies it and
+// installs it (rule D3).
+//
+//     offer ── place ── log, piece by piece ── image, piece by piece ── verify ── ready
+//                │            (storage/log/staged_log.h)  (storage/node/snapshot_file_transfer.h)
+//                └─ this log is kept up to the last segment whose end the leader's log has, too
+//
+// Lost pieces are requested again; duplicate and late ones are ignored. Staged entries carry the
+// group chain, so the snapshot of another leader can continue after them. Staged files have no
+// effect until the replica switches to them (Log::take_restore). When the snapshot is complete,
+// `ready` passes it to the core, which decides whether to install it. If it does:
+//
+//     accept ── restore_work, as one flush ── finish: the state is that of the snapshot
+//
+// Owned by a replica; called from its lane. A failed write to the staged files ends the transfer.
+class SnapshotReceiver {
+ public:
+  // A piece that has not arrived after this time is requested again.
+  static constexpr std::uint32_t kRetryTicks = 10;
+  // After this time without a message the transfer is given up. The staged part of the log is kept.
+  static constexpr std::uint32_t kGiveUpTicks = 200;
+
+  struct Parts {
+    GroupId group;
+    GroupIncarnation incarnation;
+    Ports& ports;
+    storage::Log& log;
+    const Checkpoints& checkpoints;
+    // The whole snapshot was received and verified. Called on the lane. During this call the
+    // replica may call accept(); otherwise the staged log is kept.
+    std::function<void(const net::SnapshotOffer&)> ready;
+  };
+  explicit SnapshotReceiver(Parts parts);
+
+  // Handles an offer or a piece; ignores other messages. `term` and `commit` are those of this
+  // replica. If a snapshot is not above `commit`, no piece is needed and `ready` is called at once.
+  void receive(net::PeerMessage message, Term term, Index commit);
+  void tick(Index commit);
+
+  // A snapshot that this replica needs is being received.
+  [[nodiscard]] bool receiving() const { return offer_.has_value(); }
+  // The last entry of the snapshot that has arrived. 0 if no snapshot is being received.
+  [[nodiscard]] Index received() const { return offer_ && placed_ ? received_ : Index(); }
+
+  // Only during ready(): the core installs the snapshot, which ends with entry `last`.
+  void accept(LogId last);
+  // From ready() until finish(). Nothing else is received meanwhile.
+  [[nodiscard]] bool installing() const { return installing_ != nullptr; }
+  // Returns the work that makes the accepted snapshot durable, in place of log and images.
+  [[nodiscard]] LogWriter::Restore restore_work();
+  // After that work: gives `machine` the state of the snapshot, and returns its position. Fails
+  // like StateMachine::restore().
+  [[nodiscard]] Result<AppliedMark> finish(StateMachine& machine);
+  // Number of snapshots installed.
+  [[nodiscard]] std::uint64_t installed() const { return installed_; }
+
+  // Deletes the staged files and ignores all further messages.
+  void stop();
+
+ private:
+  // The staged files. Shared with the work that runs on the pool.
+  struct Staged {
+    std::unique_ptr<storage::LogStage> log;
+    std::unique_ptr<storage::StagedImage> image;
+    std::uint64_t image_bytes = 0;
+  };
+
+  struct Installing {
+    // Null until the core has accepted the snapshot, and after restore_work().
+    std::unique_ptr<storage::LogStage> stage;
+    AppliedMark mark;
+    bool accepted = false;
+    std::vector<std::pair<std::string, std::string>> pairs;
+  };
+
+  void on_offer(const net::SnapshotOffer& offer, Index commit);
+  void on_log(net::SnapshotLog piece);
+  void on_image(const net::SnapshotImage& piece);
+  void offer_to_core(const net::SnapshotOffer& offer);
+  [[nodiscard]] bool answers(const ReplicaId& from, std::uint64_t session, LogId snapshot) const;
+  void pull();
+  void pull_nothing();
+  void send(net::SnapshotPull pull);
+  void begin_at(const storage::LogMark& after);
+  // Runs `work` on the staged files, then `then`. Gives up if `work` fails.
+  void run(Work work, std::function<void()> then);
+  void verify();
+  [[nodiscard]] static Result<void> check(Staged& staged, const Parts& parts,
+                                          const net::SnapshotOffer& offer);
+  void give_up(const Error& why);
+  void drop_image();
+  void drop_log();
+  void drop_all();
+  void verified();
+
+  const Parts parts_;
+  std::shared_ptr<Staged> staged_ = std::make_shared<Staged>();
+  std::optional<net::SnapshotOffer> offer_;
+  // An offer that arrived while work was running.
+  std::optional<net::SnapshotOffer> next_offer_;
+  // The leader has told where the staged log begins or continues.
+  bool placed_ = false;
+  Index received_;
+  bool busy_ = false;
+  bool stopped_ = false;
+  std::uint32_t idle_ticks_ = 0;
+  std::shared_ptr<Installing> installing_;
+  std::uint64_t installed_ = 0;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

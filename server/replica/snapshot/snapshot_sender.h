@@ -1,0 +1,154 @@
+#pragma once
+
+// The sending side of snapshots: SnapshotSender, and the rate limit that all senders of a node
+// share.
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "net/peer/peer_message.h"
+#include "net/peer/snapshot_messages.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/core.h"
+#include "raft/messages.h"
+#include "raft/output.h"
+#include "server/base/env.h"
+#include "server/replica/snapshot/checkpoints.h"
+#include "storage/log/log.h"
+#include "storage/node/snapshot_file_transfer.h"
+
+namespace lignum::server {
+
+// The rate limit for the snapshots that a node sends, for all groups and followers together. It
+// leaves disk and network capacity for appends. A leaky bucket (GCRA, ITU-T I.371 annex A) with a
+// burst of a tenth of a second. May be called from any thread.
+class TransferPace {
+ public:
+  static constexpr std::uint64_t kBytesPerSecond = std::uint64_t{100} << 20;
+
+  // 0: unlimited.
+  explicit TransferPace(std::uint64_t bytes_per_second) : rate_(bytes_per_second) {}
+
+  // Returns true if `bytes` may be sent now. If false, ask again later. `now_us` is the monotonic
+  // time.
+  [[nodiscard]] bool take(std::size_t bytes, std::int64_t now_us);
+
+ private:
+  static constexpr std::int64_t kBurstUs = 100'000;
+
+  const std::uint64_t rate_;
+  // When the bytes sent so far are within the rate.
+  std::atomic<std::int64_t> paid_at_us_ = 0;
+};
+
+// Sends snapshots to followers: the leader's newest image, and what is left of the log up to it
+// (rule D3). Followers request the pieces (net/peer/snapshot_messages.h). One piece per follower is
+// read at a time, so the memory is bounded by the number of members.
+//
+//     want ── open the image ── offer, repeated until the first pull
+//             pull ── read ── piece, within the rate limit of the node (snapshot_sender.h)
+//
+// A transfer has succeeded when the core has left the state kSnapshot for the follower. It fails
+// after kIdleTicks without a pull; the core then requests it again.
+//
+// During a transfer the log after the image is not cleaned (pinned()), because the follower needs
+// it next. Owned by a replica; called from its lane.
+class SnapshotSender {
+ public:
+  // A transfer fails after this time without a message from the follower.
+  static constexpr std::uint32_t kIdleTicks = 60;
+  // Interval between offers until the first pull.
+  static constexpr std::uint32_t kOfferTicks = 5;
+
+  struct Parts {
+    GroupId group;
+    GroupIncarnation incarnation;
+    Ports& ports;
+    storage::Log& log;
+    const Checkpoints& checkpoints;
+    std::size_t piece_bytes = net::kSnapshotPieceBytes;
+    TransferPace& pace;
+    // There is no image, or the log does not reach the newest one. Requests a new image.
+    std::function<void()> need_image;
+    // The transfer failed; the core asks again (Core::on_snapshot_sent).
+    std::function<void(const raft::SendSnapshot&)> failed;
+    // The log is damaged, so this replica must not lead any longer.
+    std::function<void(const Error&)> damaged;
+  };
+  explicit SnapshotSender(Parts parts);
+
+  void want(const raft::SendSnapshot& request);
+  void on_pull(net::SnapshotPull pull);
+  // `core` is that of the leader that requested the transfers.
+  void tick(const raft::Core& core);
+  // This replica no longer leads. Ends all transfers.
+  void clear() { transfers_.clear(); }
+  [[nodiscard]] bool idle() const { return transfers_.empty(); }
+
+  // Entries above this index must not be cleaned.
+  [[nodiscard]] std::optional<Index> pinned() const;
+  // Number of snapshots that followers have installed or did not need.
+  [[nodiscard]] std::uint64_t sent() const { return sent_; }
+  // A read is running, perhaps for a transfer that has ended.
+  [[nodiscard]] bool reading() const { return reads_begun_ != reads_done_; }
+  [[nodiscard]] std::uint64_t reads_done() const { return reads_done_; }
+
+ private:
+  struct Transfer {
+    raft::SendSnapshot request;
+    // Distinguishes this transfer from later ones to the same follower.
+    std::uint64_t number = 0;
+    std::uint32_t idle_ticks = 0;
+    bool pulled = false;
+    // A piece is being read, or the image is being opened.
+    bool busy = false;
+    std::shared_ptr<const storage::ImageSource> image;
+    raft::Snapshot snapshot;
+    // A pull that waits for the rate limit. Served at a later tick.
+    std::optional<net::SnapshotPull> held;
+  };
+
+  void open(Transfer& transfer);
+  void opened(Transfer& transfer, std::shared_ptr<const storage::ImageSource> image,
+              const raft::Membership& membership);
+  // Called every tick. Returns false if the follower is silent for too long.
+  [[nodiscard]] bool go_on(Transfer& transfer, const raft::Core& core);
+  void offer(const Transfer& transfer, const raft::Core& core);
+  void answer(Transfer& transfer, net::SnapshotPull pull);
+  void send_place(Transfer& transfer, net::SnapshotPull pull);
+  void send_log(Transfer& transfer, const net::SnapshotPull& pull);
+  void send_image(Transfer& transfer, const net::SnapshotPull& pull);
+  // Runs `read` on the pool, then sends `body`.
+  template <class Body>
+  void send_later(Transfer& transfer, const std::shared_ptr<Body>& body, Work read);
+  Transfer* find(const ReplicaId& to, std::uint64_t number);
+  template <class Body>
+  void send(Body body);
+
+  const GroupId group_;
+  const GroupIncarnation incarnation_;
+  Ports& ports_;
+  storage::Log& log_;
+  const Checkpoints& checkpoints_;
+  const std::size_t piece_bytes_;
+  TransferPace& pace_;
+  std::function<void()> need_image_;
+  std::function<void(const raft::SendSnapshot&)> failed_;
+  std::function<void(const Error&)> damaged_;
+  ReplicaId self_;
+  std::map<ReplicaId, Transfer> transfers_;
+  std::uint64_t last_number_ = 0;
+  std::uint64_t sent_ = 0;
+  std::uint64_t reads_begun_ = 0;
+  std::uint64_t reads_done_ = 0;
+  Lifetime lifetime_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,105 @@
+#pragma once
+
+// The two ways in which a node applies a query to a shard: it leaves out the batches without a
+// match, or it counts the matches. Each judge serves one read (storage/log/log_search.h).
+//
+// A judge reports the memory that it needs for a batch to its MemoryCheck. If that refuses, the
+// batch is returned, and the client filters or counts it.
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/search/column_counter.h"
+#include "server/search/index_filter.h"
+#include "storage/format/compression.h"
+#include "storage/format/read_record.h"
+#include "storage/log/log_search.h"
+#include "storage/log/segment_index.h"
+#include "storage/query/counts.h"
+#include "storage/query/query.h"
+#include "storage/search/search_index.h"
+
+namespace lignum::server {
+
+// Wants the batches with a record that matches, and those that cannot be decoded: the client
+// reports what is wrong with them.
+class RecordFilter final : public storage::BatchJudge {
+ public:
+  explicit RecordFilter(query::Query query, MemoryCheck memory = {})
+      : query_(std::move(query)), memory_(std::move(memory)) {}
+
+  bool begin(storage::Finder& finder) override;
+  void end() override { sieve_.reset(); }
+  [[nodiscard]] Need need(const storage::ShardEntry& batch,
+                          const storage::FinderBatch& described) override;
+  [[nodiscard]] Verdict look(const Entry& batch) override;
+
+ private:
+  const query::Query query_;
+  const MemoryCheck memory_;
+  std::optional<Sieve> sieve_;
+};
+
+// Counts the records that match. Wants only the batches that the client has to count: those that
+// cannot be decoded, and those with more long values than a reply has room for.
+class RecordCounter final : public storage::BatchJudge {
+ public:
+  struct Wish {
+    CountBy by;
+    // Only records with these levels, offsets and append times are counted.
+    std::uint32_t level_mask = kLevelMaskAll;
+    Offset from;
+    Offset below{std::numeric_limits<std::uint64_t>::max()};
+    TimeUs since = std::numeric_limits<TimeUs>::min();
+    TimeUs until = std::numeric_limits<TimeUs>::max();
+  };
+  RecordCounter(query::Query query, Wish wish, MemoryCheck memory = {})
+      : query_(std::move(query)), wish_(std::move(wish)), memory_(std::move(memory)) {}
+
+  bool begin(storage::Finder& finder) override;
+  void end() override;
+  [[nodiscard]] Need need(const storage::ShardEntry& batch,
+                          const storage::FinderBatch& described) override;
+  void tally() override;
+  [[nodiscard]] Verdict look(const Entry& batch) override;
+  [[nodiscard]] bool full() const override;
+
+  // After the search.
+  [[nodiscard]] const Counts& counts() const { return counts_; }
+  [[nodiscard]] Counts take_counts() { return std::move(counts_); }
+
+ private:
+  // A record that look() has found.
+  struct Found {
+    RecordGroup group;
+    std::optional<double> number;
+  };
+
+  // Counts a batch by its header alone, if all its records are in one group.
+  [[nodiscard]] bool count_whole(const EntryHeader& batch);
+  // Adds it to found_. Returns the most bytes that it adds to the reply.
+  [[nodiscard]] std::size_t note_found(const ReadRecord& record);
+  void add(RecordGroup group, std::optional<double> number, std::uint64_t records);
+  // The most that one group of columns_ takes in the reply, and that all groups do.
+  [[nodiscard]] std::size_t group_bytes() const;
+  [[nodiscard]] std::size_t reply_bytes() const;
+
+  const query::Query query_;
+  const Wish wish_;
+  const MemoryCheck memory_;
+  Counts counts_;
+  std::size_t counts_bytes_ = 0;
+  std::vector<Found> found_;
+
+  // From begin() to end().
+  std::optional<Sieve> sieve_;
+  std::optional<ColumnCounter> columns_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,88 @@
+#pragma once
+
+// What finders mean to queries: what a batch tells the builder, and what a query concludes from it.
+// Both sides are here, because "absent" is right only as long as they agree.
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/entry.h"
+#include "server/search/field_columns.h"
+#include "storage/format/level.h"
+#include "storage/format/read_record.h"
+#include "storage/format/record.h"
+#include "storage/query/condition.h"
+#include "storage/query/query.h"
+#include "storage/query/tokenizer.h"
+#include "storage/search/search_index.h"
+#include "storage/search/search_index_writer.h"
+
+namespace lignum::server {
+
+// A record of a batch as queries see it. `fields` receives its fields; the result is valid as long
+// as `record` and `fields` are.
+[[nodiscard]] ReadRecord view_of(const RecordView& record, std::vector<FieldView>& fields);
+
+// A storage::DescribeBatch: the words of every text that a query can see, a column for every name
+// that it can ask for, and the two columns below. Any thread.
+[[nodiscard]] bool describe_batch(const Entry& batch, storage::FinderWriter& writer);
+
+// The column with the level of each record. Null if unknown.
+[[nodiscard]] const storage::FinderColumn* level_column(storage::Finder& finder);
+[[nodiscard]] std::optional<Level> level_of_code(const storage::FinderColumn& levels,
+                                                 std::uint16_t code);
+
+// The column with the names of each record's fields, and the names in one of its values.
+[[nodiscard]] const storage::FinderColumn* names_column(storage::Finder& finder);
+[[nodiscard]] std::vector<std::string_view> names_in(std::string_view value);
+
+// Applies a query to what one finder knows. Each answer is none, all or unknown; whoever gets
+// "unknown" reads the records. Used by one thread; the query and the finder outlive it.
+class Sieve final : private query::WordFacts {
+ public:
+  // The finder has a summary.
+  Sieve(const query::Query& query, storage::Finder& finder)
+      : query_(query), finder_(finder), fields_(finder) {}
+
+  // False if no record matches that the finder has seen. Reads only the pages of the words.
+  [[nodiscard]] bool may_match();
+  // From the words, times and `levels` of the batch.
+  [[nodiscard]] query::Share share_of(const storage::FinderBatch& batch, std::uint32_t levels);
+  // For each record, from the columns as well. Valid until the next call.
+  [[nodiscard]] std::span<const query::Share> shares_of(const storage::FinderBatch& batch,
+                                                        std::uint32_t levels);
+
+ private:
+  using Shares = std::span<query::Share>;
+  // A node that a column decides, and its answer for each code.
+  struct Leaf {
+    const storage::FinderColumn* column = nullptr;
+    std::vector<query::Share> by_code;
+  };
+
+  [[nodiscard]] bool may_have(query::Word word) const override {
+    return finder_.may_have(batch_.block, word);
+  }
+  [[nodiscard]] query::BatchFacts facts() const;
+  void judge(const query::Node& node, Shares out);
+  void judge_children(const query::Node& node, Shares out);
+  void judge_times(const query::Node& node, Shares out);
+  void judge_column(const query::Node& node, Shares out);
+  [[nodiscard]] Leaf make_leaf(const query::Node& node);
+
+  const query::Query& query_;
+  storage::Finder& finder_;
+  FieldColumns fields_;
+  // The batch that is being judged.
+  storage::FinderBatch batch_;
+  std::uint32_t levels_ = 0;
+  std::map<const query::Node*, Leaf> leaves_;
+  std::vector<query::Share> shares_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,336 @@
+#include "server/service/authorization.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/login.h"
+#include "net/wire/session_account.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/base/env.h"
+#include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
+#include "server/group/router.h"
+#include "server/state/meta/user_table.h"
+
+namespace lignum::server {
+
+namespace {
+
+// How long group 0 may take to answer.
+constexpr std::int64_t kConfirmUs = 2'000'000;
+
+Result<Need> need_of_stream(Right right, std::uint64_t id, const net::RoutingTable& table) {
+  const net::StreamRoute* const stream = table.find(StreamId(id));
+  if (stream == nullptr) return fail(Errc::kNotFound, fmt::format("stream {} does not exist", id));
+  return Need{.right = right, .name = stream->name, .id = stream->id};
+}
+
+Result<void> check_token(const Router& router, const Caller& caller) {
+  if (!caller.has_token || !router.rejects_token()) return {};
+  // The users behind a node's own client are not at fault, and may try another node.
+  return fail(caller.acts_for_others ? Errc::kUnavailable : Errc::kUnauthenticated,
+              "the cluster's token was rotated, and this node still has the old one; copy the file "
+              "'token' from another node to its data directory, and restart it");
+}
+
+// Checks that this node knows enough about the token and the users to decide about the caller.
+Result<void> check_current(const Router& router, const AccessPolicy& policy,
+                           const AccessTable& users, const Caller& caller, const Need& need) {
+  if (need.right == Right::kNothing) return {};
+  const bool is_node = caller.acts_for_others && caller.acts_for == Caller::kNode;
+  // The probes ask like this, without a connection.
+  if (is_node && caller.address.empty() && need.status_only) return {};
+  TRY(check_token(router, caller));
+  if (policy.insecure || (caller.has_token && !caller.acts_for_others)) return {};
+  if (users.empty()) {
+    // The checkpoint of a node that has just started may be older than the first user. Then it must
+    // not serve streams to everybody on its machine.
+    if (need.right == Right::kLogin || router.knows_users()) return {};
+    return fail(Errc::kUnavailable, "this node does not know yet who may use it; retry");
+  }
+  const bool anonymous = caller.login == nullptr && !caller.acts_for_others;
+  if (anonymous || is_node || need.status_only || trusts_users(router, policy)) return {};
+  return fail(Errc::kUnavailable,
+              fmt::format("this node serves no users, because it has not reached a quorum of group "
+                          "0 {} and may have missed a revocation (access.max_staleness); retry, or "
+                          "use another node",
+                          router.knows_users() ? "for too long" : "since its start"));
+}
+
+// Ids can be guessed, so a refusal does not name a stream on which the user has no right at all.
+Result<void> check_right(const AccessTable& users, const AccessPolicy& policy, const Caller& caller,
+                         const Need& need) {
+  auto checked = check_access(users, policy, caller, need.right, need.name);
+  if (checked || !need.id || checked.error().code() != Errc::kPermissionDenied) return checked;
+  const User* const user = acting_user(users, caller);
+  if (user == nullptr || user->may(Right::kAnyRight, need.name)) return checked;
+  const std::string_view missing =
+      right_name(need.right == Right::kAnyRight ? Right::kRead : need.right);
+  return fail(Errc::kPermissionDenied,
+              fmt::format("user '{}' may not {} this stream; an administrator can allow it with: "
+                          "logctl users set {} --{} STREAM",
+                          user->name, missing, user->name, missing));
+}
+
+}  // namespace
+
+bool trusts_users(const Router& router, const AccessPolicy& policy) {
+  // Without other nodes, the users cannot change elsewhere.
+  if (!policy.staleness_max_us || (router.alone() && router.knows_users())) return true;
+  return router.knows_users_within(*policy.staleness_max_us);
+}
+
+void refresh_users(const Router& router) {
+  constexpr std::int64_t kRefreshWithinUs = 10'000'000;
+  router.on_meta([&router](MetaGroup& meta) {
+    const std::int64_t asked = router.now().monotonic_us;
+    meta.when_current(asked + kRefreshWithinUs, [&router, asked](const Result<void>& current) {
+      if (current) router.note_users_known(asked);
+    });
+  });
+}
+
+bool is_revoked(const Router& router, const net::Login& login) {
+  return router.knows_users() && find_user(*router.users(), login) == nullptr;
+}
+
+bool requires_login(const Router& router, const AccessPolicy& policy) {
+  return !policy.insecure && (policy.reachable || !router.users()->empty());
+}
+
+std::string account_name(const Router& router, const Caller& caller) {
+  if (caller.acts_for_others) return caller.acts_for;
+  if (caller.has_token) return Caller::kNode;
+  if (caller.login != nullptr) {
+    const auto users = router.users();
+    if (const User* const user = find_user(*users, *caller.login)) return user->name;
+  }
+  return caller.address.substr(0, caller.address.rfind(':'));
+}
+
+net::Identity identify(const Router& router, const AccessPolicy& policy, const Caller& caller) {
+  using Kind = net::Identity::Kind;
+  if (caller.has_token) {
+    return {.kind = caller.acts_for_others ? Kind::kInternal : Kind::kToken, .name = Caller::kNode};
+  }
+  const auto users = router.users();
+  if (const User* const user = caller.login ? find_user(*users, *caller.login) : nullptr) {
+    return {.kind = Kind::kUser, .name = user->name};
+  }
+  if (requires_login(router, policy)) return {.kind = Kind::kUnauthenticated};
+  // Without users the nodes' own clients prove nothing, and every client may do everything.
+  if (users->empty() && caller.name == Caller::node().name) {
+    return {.kind = Kind::kInternal, .name = Caller::kNode};
+  }
+  return {.kind = Kind::kAnonymous, .name = account_name(router, caller)};
+}
+
+void note_key_use(const Router& router, const AccessTable& users, const net::Login& login) {
+  const User* const user = find_user(users, login);
+  const UserKey* const key = user == nullptr ? nullptr : find_key(*user, login);
+  const Now now = router.now();
+  const bool due = key != nullptr && now.wall_us - key->used >= kKeyUseStepUs;
+  if (!due || !router.may_note_key(now.monotonic_us)) return;
+  router.on_meta([name = user->name, number = key->number](MetaGroup& meta) {
+    meta.note_key_use(name, number);
+  });
+}
+
+Result<Need> need_of(const wire::Request& request, const net::RoutingTable& table) {
+  using Body = wire::Request::BodyCase;
+  const bool of_shard = request.has_read() || request.has_offsets() || request.has_trim();
+  if (of_shard && request.has_group()) return Need{.right = Right::kAdmin};
+  switch (request.body_case()) {
+    case Body::kHello:
+    case Body::kPing:
+    case Body::kCancel:
+    case Body::BODY_NOT_SET:
+      return Need{};
+    case Body::kRouting:
+    case Body::kCluster:
+    case Body::kStat:
+      return Need{.right = Right::kLogin, .status_only = true};
+    case Body::kInitProducer:
+    // These leave out what the user has no right to.
+    case Body::kBulk:
+    case Body::kWatch:
+    case Body::kListStreams:
+    case Body::kResolve:
+      return Need{.right = Right::kLogin};
+    case Body::kDescribeStream:
+      return Need{.right = Right::kAnyRight, .name = request.describe_stream().name()};
+    case Body::kOffsets:
+      return need_of_stream(Right::kAnyRight, request.offsets().stream(), table);
+    case Body::kRead:
+      return need_of_stream(Right::kRead, request.read().stream(), table);
+    case Body::kAppend:
+      return need_of_stream(Right::kWrite, request.append().stream(), table);
+    case Body::kCreateStream: {
+      const wire::CreateStreamRequest& create = request.create_stream();
+      const bool plain = !create.has_shards() && !create.has_retention_ms() &&
+                         !create.has_retention_bytes() && create.config().empty();
+      return Need{.right = plain ? Right::kWrite : Right::kManage, .name = create.name()};
+    }
+    case Body::kChangeStream:
+      return Need{.right = Right::kManage, .name = request.change_stream().name()};
+    case Body::kDeleteStream:
+      return Need{.right = Right::kManage, .name = request.delete_stream().name()};
+    case Body::kTrim:
+      return need_of_stream(Right::kManage, request.trim().stream(), table);
+    case Body::kRemoveNode:
+    case Body::kDrainNode:
+    case Body::kAddGroups:
+    case Body::kSetLogLevel:
+    case Body::kReadGroup:
+    // See check_request().
+    case Body::kSection:
+      return Need{.right = Right::kAdmin};
+    case Body::kShards: {
+      if (!request.shards().has_load()) return Need{.right = Right::kAdmin};
+      const std::string& name = request.shards().load().stream();
+      // A list leaves out what the user has no right to.
+      return Need{.right = name.empty() ? Right::kLogin : Right::kAnyRight, .name = name};
+    }
+    case Body::kUsers: {
+      // Everybody may see what they may do themselves.
+      const bool changes = request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET;
+      return Need{.right = changes ? Right::kChangeUsers : Right::kLogin};
+    }
+    case Body::kConsumers: {
+      const std::string& name = request.consumers().name();
+      // A list leaves out what the user has no right to.
+      return name.empty() ? Need{.right = Right::kLogin}
+                          : Need{.right = Right::kGroup, .name = name};
+    }
+    case Body::kJoin:
+    case Body::kToken:
+      return Need{.right = Right::kToken};
+  }
+  return Need{.right = Right::kToken};
+}
+
+Result<void> check_need(const Router& router, const AccessPolicy& policy, const Caller& caller,
+                        const Need& need) {
+  const auto users = router.users();
+  TRY(check_current(router, policy, *users, caller, need));
+  return check_right(*users, policy, caller, need);
+}
+
+Result<void> check_request(const Router& router, const AccessPolicy& policy, const Caller& caller,
+                           const wire::Request& request) {
+  if (mutant(Mutant::kRightsNotChecked)) return {};
+  const auto users = router.users();
+  const auto table = router.table();
+  auto need = need_of(request, *table);
+  // Without users, the inner clients of nodes may have no token.
+  if (request.has_section() && !users->empty()) need = Need{.right = Right::kToken};
+  const bool of_streams = !need || request.has_bulk() || request.has_watch();
+  const Need any_stream{.right = Right::kAnyRight};
+  TRY(check_current(router, policy, *users, caller, of_streams ? any_stream : *need));
+  const auto& names = request.resolve().names();
+  for (int i = 0; i < std::min(names.size(), kResolveNamesMax); ++i) {
+    TRY(check_access(*users, policy, caller, Right::kAnyRight, names[i]));
+  }
+  if (!need) {
+    // Strangers do not learn which ids exist.
+    TRY(check_access(*users, policy, caller, Right::kLogin, {}));
+    // The service says what is wrong, but only to callers with all rights: it may know the stream a
+    // moment later.
+    if (check_access(*users, policy, caller, Right::kAdmin, {})) return {};
+    return std::unexpected(need.error());
+  }
+  TRY(check_right(*users, policy, caller, *need));
+  if (caller.login != nullptr) note_key_use(router, *users, *caller.login);
+  return {};
+}
+
+void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
+                     std::int64_t deadline_monotonic_us, Check check, Decided decided) {
+  // Nothing that group 0 knows lets in a client that has shown nothing. Once there are users, there
+  // always are.
+  const bool stranger = refusal.code() == Errc::kUnauthenticated && caller.login == nullptr &&
+                        caller.acts_for.empty() && !router.users()->empty();
+  if (stranger || !check_token(router, caller)) return decided(std::unexpected(std::move(refusal)));
+  if (router.seat(kMetaGroup)->group() == nullptr) {
+    return decided(fail(Errc::kUnavailable, "this node does not know yet who may use it; retry"));
+  }
+  // The client may have waited for records until its deadline.
+  const std::int64_t asked = router.now().monotonic_us;
+  const std::int64_t until = std::max(deadline_monotonic_us, asked + kConfirmUs);
+  const bool stale = refusal.code() == Errc::kUnavailable && !router.users()->empty();
+  auto confirmed = [&router, asked, stale, refusal = std::move(refusal), check = std::move(check),
+                    decided = std::move(decided)](const Result<void>& current) mutable {
+    if (current) router.note_users_known(asked);
+    if (current) return decided(check());
+    if (stale) return decided(std::unexpected(std::move(refusal)));
+    decided(fail(Errc::kUnavailable,
+                 fmt::format("group 0 cannot say now who may do this, so only holders of the "
+                             "token are served: {}",
+                             current.error().message())));
+  };
+  router.on_meta([until, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
+    meta.when_current(until, std::move(confirmed));
+  });
+}
+
+void authorize(const Router& router, const AccessPolicy& policy, const Caller& caller,
+               const Need& need, std::int64_t deadline_monotonic_us, Decided decided) {
+  Check check = [&router, policy, caller, need] {
+    return check_need(router, policy, caller, need);
+  };
+  auto checked = check();
+  if (checked) return decided({});
+  confirm_refusal(router, caller, std::move(checked).error(), deadline_monotonic_us,
+                  std::move(check), std::move(decided));
+}
+
+void authorize_hello(const Router& router, const AccessPolicy& policy, const Caller& caller,
+                     Decided decided) {
+  // Each request of a node's own client is checked, and gets an error that its user can retry.
+  if (caller.has_token && caller.acts_for_others) return decided({});
+  if (caller.has_token) return decided(check_token(router, caller));
+  if (caller.acts_for_others) {
+    return decided(fail(Errc::kPermissionDenied,
+                        "only a client that shows the cluster's token may act for others"));
+  }
+  if (!caller.encrypted && !caller.local && !policy.insecure) {
+    return decided(fail(Errc::kUnauthenticated,
+                        "this node takes only encrypted connections from other machines: log in "
+                        "with the line that 'logctl users add' has printed, or use --token-file"));
+  }
+  // Requests without a login are refused one by one: some need none.
+  if (caller.login == nullptr) return decided({});
+  authorize(router, policy, caller, {.right = Right::kLogin, .status_only = true},
+            router.now().monotonic_us + kConfirmUs,
+            [decided = std::move(decided)](Result<void> checked) mutable {
+              // Each request is checked, too. Until then group 0 may have a leader.
+              const bool unknown = !checked && checked.error().code() == Errc::kUnavailable;
+              decided(unknown ? Result<void>() : std::move(checked));
+            });
+}
+
+StreamFilter visible_streams(const Router& router, const AccessPolicy& policy, const Caller& caller,
+                             Right right) {
+  auto users = router.users();
+  if (check_access(*users, policy, caller, Right::kAdmin, {})) {
+    return [](std::string_view) { return true; };
+  }
+  const User* const user = acting_user(*users, caller);
+  return [users = std::move(users), user, right](std::string_view name) {
+    return user != nullptr && user->may(right, name);
+  };
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,135 @@
+#include "server/service/quota.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include <fmt/format.h>
+#include "net/wire/search_requests.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "server/access/access_table.h"
+#include "server/access/caller.h"
+#include "server/access/rate_limits.h"
+#include "server/service/authorization.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server {
+
+namespace {
+
+using Flow = RateLimits::Flow;
+
+std::uint64_t rate_of(const User& user, Flow flow) {
+  return flow == Flow::kWrite ? user.write_rate : user.read_rate;
+}
+
+Answer retry_after(std::int64_t wait_us, std::string_view reason) {
+  const std::int64_t wait_ms = (wait_us + 999) / 1000;
+  Answer refused =
+      failure(Error(Errc::kOverloaded, fmt::format("{}; retry in {} ms", reason, wait_ms)));
+  refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
+  return refused;
+}
+
+}  // namespace
+
+std::int64_t admit_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
+                         std::uint64_t bytes, std::int64_t patience_us) {
+  const auto users = context.router.users();
+  const User* const user = users->empty() ? nullptr : acting_user(*users, caller);
+  if (user == nullptr || rate_of(*user, flow) == 0) return 0;
+  return context.rates->admit(user->name, flow, rate_of(*user, flow), bytes,
+                              context.router.now().monotonic_us, patience_us);
+}
+
+std::optional<Answer> refuse_by_rate(const ServiceContext& context, Call& call) {
+  const bool writes = call.request.has_append();
+  const bool reads = call.request.has_read() || call.request.bulk().has_read();
+  if (call.from_kafka || (!writes && !reads)) return std::nullopt;
+  // The node that received the HTTP request has admitted it as a whole.
+  if (writes && call.caller.acts_for_others) return std::nullopt;
+  const std::int64_t now_us = context.router.now().monotonic_us;
+  // Half of the time is left for the append itself. A forwarded append cannot carry a delay.
+  const std::int64_t patience_us =
+      writes && call.request.forward_to().empty()
+          ? std::clamp<std::int64_t>((call.deadline_monotonic_us - now_us) / 2, 0, kWriteDelayMaxUs)
+          : 0;
+  const std::int64_t wait_us =
+      admit_bytes(context, call.caller, writes ? Flow::kWrite : Flow::kRead,
+                  writes ? call.payload.size() : 0, patience_us);
+  if (wait_us > 0) call.not_before_us = now_us + wait_us;
+  if (wait_us <= patience_us) return std::nullopt;
+  constexpr std::int64_t kMillisecond = 1000;
+  const std::int64_t wait_ms = (wait_us + kMillisecond - 1) / kMillisecond;
+  Answer refused = failure(
+      Error(Errc::kOverloaded,
+            fmt::format("this user may not {} more than its rate on this node; retry in {} ms",
+                        writes ? "write" : "read", wait_ms)));
+  refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
+  return refused;
+}
+
+void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
+                  std::uint64_t bytes) {
+  const auto users = context.router.users();
+  const User* const user = bytes == 0 || users->empty() ? nullptr : acting_user(*users, caller);
+  if (user == nullptr) return;
+  context.rates->charge(user->name, flow, rate_of(*user, flow), bytes,
+                        context.router.now().monotonic_us);
+}
+
+void charge_read(const ServiceContext& context, const Caller& caller,
+                 std::span<const Payload> records) {
+  std::uint64_t bytes = 0;
+  for (const Payload& piece : records) bytes += piece.size();
+  charge_bytes(context, caller, Flow::kRead, bytes);
+}
+
+std::string search_account(const ServiceContext& context, const Call& call) {
+  constexpr std::size_t kAccountBytesMax = 256;
+  // Without users the nodes have no login, and every client may do everything.
+  const bool trusted = call.caller.has_token || context.router.users()->empty();
+  const std::string& named = call.request.account();
+  if (trusted && !named.empty()) return named.substr(0, kAccountBytesMax);
+  return account_name(context.router, call.caller);
+}
+
+std::int64_t charge_search_cpu(const ServiceContext& context, const std::string& account,
+                               std::int64_t cpu_us) {
+  constexpr std::uint64_t kUsPerPercent = 10'000;
+  const auto users = context.router.users();
+  const auto user = users->find(account);
+  if (user == users->end()) return 0;
+  const std::uint64_t rate = user->second.search_cpu * kUsPerPercent;
+  const std::int64_t now_us = context.router.now().monotonic_us;
+  context.rates->charge(account, Flow::kSearchCpu, rate, static_cast<std::uint64_t>(cpu_us),
+                        now_us);
+  return context.rates->admit(account, Flow::kSearchCpu, rate, 0, now_us);
+}
+
+std::optional<Answer> refuse_by_quota(const ServiceContext& context, const Call& call) {
+  // A cluster has 2^34 producer ids for its whole life.
+  constexpr std::uint64_t kProducerIdsPerSecond = 1000;
+  if (net::is_search(call.request)) {
+    const std::int64_t wait_us = charge_search_cpu(context, search_account(context, call), 0);
+    if (wait_us == 0) return std::nullopt;
+    return retry_after(wait_us, "this user has used up its --search-cpu on this node");
+  }
+  if (!call.request.has_init_producer()) return std::nullopt;
+  const auto users = context.router.users();
+  const User* const user = acting_user(*users, call.caller);
+  if (user == nullptr) return std::nullopt;
+  const std::int64_t wait_us = context.rates->admit(
+      user->name, Flow::kProducerIds, kProducerIdsPerSecond, 1, context.router.now().monotonic_us);
+  if (wait_us == 0) return std::nullopt;
+  return retry_after(
+      wait_us, fmt::format("a user may start {} producers in a second", kProducerIdsPerSecond));
+}
+
+}  // namespace lignum::server

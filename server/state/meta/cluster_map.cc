@@ -1,0 +1,195 @@
+#include "server/state/meta/cluster_map.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <set>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/types.h"
+#include "server/state/meta/placement.h"
+
+namespace lignum::server {
+
+namespace {
+
+std::unexpected<Error> no_member(NodeId node) {
+  return fail(Errc::kNotFound, fmt::format("the cluster has no node {}", node.value()));
+}
+
+// The member that understands the fewest commands. Null if none has said hello.
+const net::NodeRoute* oldest_of(std::span<const net::NodeRoute> members) {
+  const net::NodeRoute* oldest = nullptr;
+  for (const net::NodeRoute& node : members) {
+    if (node.address.empty()) continue;
+    if (oldest == nullptr || node.command_version < oldest->command_version) oldest = &node;
+  }
+  return oldest;
+}
+
+}  // namespace
+
+Result<void> check_understood(std::span<const net::NodeRoute> members,
+                              std::uint32_t command_version) {
+  if (command_version == 0) return {};
+  if (members.empty()) {
+    return fail(Errc::kUnavailable, "the members of the cluster are not known here yet; retry");
+  }
+  const net::NodeRoute* const oldest = oldest_of(members);
+  if (oldest == nullptr || oldest->command_version >= command_version) return {};
+  return fail(Errc::kUnsupported,
+              fmt::format("node {} still runs an older version; upgrade it first",
+                          oldest->replica.node.value()));
+}
+
+Result<void> check_newcomer(std::span<const net::NodeRoute> members,
+                            std::uint32_t command_version) {
+  const net::NodeRoute* const oldest = oldest_of(members);
+  // Before the first hello, this node may have proposed everything that it understands.
+  const std::uint32_t needed = oldest == nullptr ? net::kCommandVersion : oldest->command_version;
+  if (command_version >= needed) return {};
+  return fail(
+      Errc::kUnsupported,
+      "the new node runs an older version than the cluster; install the version of the other "
+      "nodes");
+}
+
+void ClusterMap::begin(const std::vector<net::NodeRoute>& nodes,
+                       std::span<const GroupId> data_groups) {
+  nodes_ = nodes;
+  net::GroupRoute everywhere;
+  for (const net::NodeRoute& node : nodes_) {
+    next_node_ = std::max(next_node_, NodeId(node.replica.node.value() + 1));
+    everywhere.replicas.push_back(node.replica);
+  }
+  std::ranges::sort(everywhere.replicas);
+  groups_[kMetaGroup] = everywhere;
+  for (const GroupId group : data_groups) groups_[group] = everywhere;
+  for (const auto& [group, route] : groups_) changed_.insert(group);
+}
+
+net::NodeRoute* ClusterMap::find(NodeId node) {
+  const auto found = std::ranges::find_if(
+      nodes_, [node](const net::NodeRoute& each) { return each.replica.node == node; });
+  return found == nodes_.end() ? nullptr : &*found;
+}
+
+Result<NodeId> ClusterMap::add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces) {
+  for (const net::NodeRoute& node : nodes_) {
+    if (node.replica.incarnation == incarnation) return node.replica.node;
+  }
+  if (replaces) {
+    std::erase_if(nodes_, [&](const auto& node) { return node.replica.node == *replaces; });
+  }
+  if (nodes_.size() >= kNodesMax) {
+    return fail(Errc::kOverloaded,
+                fmt::format("the cluster has {} nodes, and takes no more", nodes_.size()));
+  }
+  const NodeId id = next_node_;
+  next_node_ = NodeId(id.value() + 1);
+  nodes_.push_back({.replica = {.node = id, .incarnation = incarnation}, .address = {}});
+  return id;
+}
+
+Result<void> ClusterMap::remove_node(NodeId node) {
+  if (std::erase_if(nodes_, [node](const auto& each) { return each.replica.node == node; }) == 0) {
+    return no_member(node);
+  }
+  return {};
+}
+
+Result<void> ClusterMap::set_address(const net::NodeRoute& heard) {
+  net::NodeRoute* const node = find(heard.replica.node);
+  if (node == nullptr || node->replica != heard.replica) return no_member(heard.replica.node);
+  const bool draining = node->draining;
+  *node = heard;
+  node->draining = draining;
+  return {};
+}
+
+Result<void> ClusterMap::set_draining(NodeId node, bool draining) {
+  net::NodeRoute* const found = find(node);
+  if (found == nullptr) return no_member(node);
+  found->draining = draining;
+  return {};
+}
+
+Result<std::vector<ReplicaId>> ClusterMap::replicas_on(const GroupReplicas& wanted,
+                                                       const std::vector<ReplicaId>& now,
+                                                       Epoch epoch) {
+  std::vector<ReplicaId> replicas;
+  for (const NodeId node : wanted.nodes) {
+    const auto there = std::ranges::find(now, node, &ReplicaId::node);
+    if (there != now.end()) {
+      replicas.push_back(*there);
+      continue;
+    }
+    const net::NodeRoute* const member = find(node);
+    if (member == nullptr) return no_member(node);
+    ReplicaId replica = member->replica;
+    // A node always has group 0, and always the same replica of it.
+    if (wanted.group != kMetaGroup && !mutant(Mutant::kReplicaKeepsItsName)) {
+      replica.incarnation = NodeIncarnation(replica.incarnation.value() + epoch.value());
+    }
+    replicas.push_back(replica);
+  }
+  if (replicas.empty()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("group {} needs a replica", wanted.group.value()));
+  }
+  return replicas;
+}
+
+Result<void> ClusterMap::set_replicas(const GroupReplicas& wanted, Epoch epoch) {
+  const auto found = groups_.find(wanted.group);
+  if (found == groups_.end()) {
+    return fail(Errc::kInvalidArgument, fmt::format("there is no group {}", wanted.group.value()));
+  }
+  TRY_ASSIGN(replicas, replicas_on(wanted, found->second.replicas, epoch));
+  found->second.replicas = std::move(replicas);
+  changed_.insert(wanted.group);
+  return {};
+}
+
+Result<void> ClusterMap::add_group(const GroupReplicas& wanted, Epoch epoch) {
+  if (groups_.contains(wanted.group)) {
+    return fail(Errc::kAlreadyExists,
+                fmt::format("there is a group {} already", wanted.group.value()));
+  }
+  TRY_ASSIGN(replicas, replicas_on(wanted, {}, epoch));
+  net::GroupRoute route{.replicas = replicas, .first_members = std::move(replicas)};
+  std::ranges::sort(route.first_members);
+  groups_.emplace(wanted.group, std::move(route));
+  changed_.insert(wanted.group);
+  return {};
+}
+
+std::set<GroupId> ClusterMap::take_changes() { return std::exchange(changed_, {}); }
+
+void ClusterMap::restore_nodes(std::vector<net::NodeRoute> nodes, NodeId next_node) {
+  nodes_ = std::move(nodes);
+  next_node_ = next_node;
+}
+
+void ClusterMap::restore_group(GroupId group, net::GroupRoute route) {
+  groups_.insert_or_assign(group, std::move(route));
+}
+
+bool is_cluster_token(std::string_view text) {
+  constexpr std::size_t kDigits = 64;
+  return text.size() == kDigits && std::ranges::all_of(text, [](char c) {
+           return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
+         });
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,407 @@
+// Commands and pairs of MetaState as bytes; decoding trusts nothing.
+
+#include <fmt/format.h>
+#include <google/protobuf/repeated_ptr_field.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/hash_ring.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/base/stream_settings.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/meta_state.h"
+#include "server/state/meta/move_table.h"
+#include "server/state/meta/placement.h"
+#include "server/state/meta/stream_config.h"
+#include "storage/format/byte_order.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::string_view kClusterKey = "c";
+constexpr std::size_t kGroupKeyBytes = 5;
+constexpr std::size_t kStreamKeyBytes = 9;
+
+void put(std::span<const GroupReplicas> groups,
+         google::protobuf::RepeatedPtrField<schema::GroupNodes>& out) {
+  for (const GroupReplicas& group : groups) {
+    schema::GroupNodes& record = *out.Add();
+    record.set_group(group.group.value());
+    for (const NodeId node : group.nodes) record.add_nodes(node.value());
+  }
+}
+
+std::string group_key(GroupId group) {
+  std::string key(kGroupKeyBytes, '\0');
+  key[0] = 'g';
+  store_be<std::uint32_t>(std::as_writable_bytes(std::span(key)), 1, group.value());
+  return key;
+}
+
+void put(const std::vector<ReplicaId>& replicas,
+         google::protobuf::RepeatedPtrField<schema::ReplicaRecord>& out) {
+  for (const ReplicaId& replica : replicas) {
+    schema::ReplicaRecord& record = *out.Add();
+    record.set_node(replica.node.value());
+    record.set_incarnation(replica.incarnation.value());
+  }
+}
+
+std::vector<ReplicaId> replicas_of(
+    const google::protobuf::RepeatedPtrField<schema::ReplicaRecord>& records) {
+  std::vector<ReplicaId> out;
+  for (const schema::ReplicaRecord& record : records) {
+    out.push_back(
+        {.node = NodeId(record.node()), .incarnation = NodeIncarnation(record.incarnation())});
+  }
+  return out;
+}
+
+std::string group_record(const net::GroupRoute& route) {
+  schema::GroupRecord record;
+  put(route.replicas, *record.mutable_replicas());
+  put(route.first_members, *record.mutable_first_members());
+  return record.SerializeAsString();
+}
+
+std::string stream_key(StreamId id) {
+  std::string key(kStreamKeyBytes, '\0');
+  key[0] = 't';
+  store_be<std::uint64_t>(std::as_writable_bytes(std::span(key)), 1, id.value());
+  return key;
+}
+
+std::string stream_record(const net::StreamRoute& stream) {
+  schema::StreamRecord record;
+  record.set_name(stream.name);
+  for (const GroupId group : stream.shards) record.add_shard_groups(group.value());
+  record.set_retention_ms(stream.retention_ms);
+  record.set_retention_bytes(stream.retention_bytes);
+  record.set_created_us(stream.created);
+  record.set_creator(stream.creator);
+  encode_moved(stream, record);
+  encode_config(stream.config, *record.mutable_config());
+  return record.SerializeAsString();
+}
+
+}  // namespace
+
+Payload payload_of(const schema::MetaCommand& command) {
+  std::vector<std::byte> bytes(command.ByteSizeLong());
+  command.SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
+  return Payload(std::move(bytes));
+}
+
+Payload encode_init_cluster(const InitClusterCommand& command) {
+  schema::MetaCommand out;
+  schema::InitCluster& body = *out.mutable_init_cluster();
+  body.set_cluster_id(command.cluster.data(), command.cluster.size());
+  body.set_node(command.node.node.value());
+  body.set_node_incarnation(command.node.incarnation.value());
+  body.set_ring_version(net::kRingVersion);
+  for (const GroupId group : command.data_groups) body.add_groups(group.value());
+  for (const ReplicaId& other : command.others) {
+    schema::NodeRecord& node = *body.add_others();
+    node.set_node(other.node.value());
+    node.set_incarnation(other.incarnation.value());
+  }
+  return payload_of(out);
+}
+
+Payload encode_create_stream(const CreateStreamCommand& command) {
+  schema::MetaCommand out;
+  schema::CreateStream& body = *out.mutable_create_stream();
+  body.set_name(command.name);
+  body.set_shards(command.shards);
+  body.set_retention_ms(command.retention_ms);
+  body.set_retention_bytes(command.retention_bytes);
+  body.set_pick(command.pick);
+  body.set_creator(command.creator);
+  encode_config(command.config, *body.mutable_config());
+  return payload_of(out);
+}
+
+Payload encode_change_stream(const ChangeStreamCommand& command) {
+  schema::MetaCommand out;
+  schema::ChangeStream& body = *out.mutable_change_stream();
+  body.set_name(command.name);
+  if (command.retention_ms) body.set_retention_ms(*command.retention_ms);
+  if (command.retention_bytes) body.set_retention_bytes(*command.retention_bytes);
+  encode_config(command.config, *body.mutable_config());
+  return payload_of(out);
+}
+
+Payload encode_delete_stream(std::string_view name) {
+  schema::MetaCommand out;
+  out.mutable_delete_stream()->set_name(name.data(), name.size());
+  return payload_of(out);
+}
+
+Payload encode_allocate_producers(std::uint32_t count) {
+  schema::MetaCommand out;
+  out.mutable_allocate_producers()->set_count(count);
+  return payload_of(out);
+}
+
+Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces) {
+  schema::MetaCommand out;
+  out.mutable_add_node()->set_incarnation(incarnation.value());
+  if (replaces) out.mutable_add_node()->set_replaces(replaces->value());
+  return payload_of(out);
+}
+
+Payload encode_remove_node(NodeId node) {
+  schema::MetaCommand out;
+  out.mutable_remove_node()->set_node(node.value());
+  return payload_of(out);
+}
+
+Payload encode_set_address(const net::NodeRoute& node) {
+  schema::MetaCommand out;
+  schema::SetAddress& body = *out.mutable_set_address();
+  body.set_node(node.replica.node.value());
+  body.set_incarnation(node.replica.incarnation.value());
+  body.set_address(node.address);
+  body.set_start(node.start);
+  body.set_start_mark(node.start_mark);
+  body.set_zone(node.zone);
+  body.set_command_version(node.command_version);
+  return payload_of(out);
+}
+
+Payload encode_set_draining(NodeId node, bool draining) {
+  schema::MetaCommand out;
+  out.mutable_set_draining()->set_node(node.value());
+  out.mutable_set_draining()->set_draining(draining);
+  return payload_of(out);
+}
+
+Payload encode_set_replicas(std::span<const GroupReplicas> groups) {
+  schema::MetaCommand out;
+  put(groups, *out.mutable_set_replicas()->mutable_groups());
+  return payload_of(out);
+}
+
+Payload encode_add_groups(std::span<const GroupReplicas> groups) {
+  schema::MetaCommand out;
+  put(groups, *out.mutable_add_groups()->mutable_groups());
+  return payload_of(out);
+}
+
+Payload encode_set_token(std::string_view cluster_key) {
+  schema::MetaCommand out;
+  out.mutable_set_token()->set_cluster_key(std::string(cluster_key));
+  return payload_of(out);
+}
+
+std::uint32_t command_version_of(const Payload& command) {
+  schema::MetaCommand parsed;
+  const Bytes bytes = command.bytes();
+  CHECK(parsed.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
+  switch (parsed.body_case()) {
+    case schema::MetaCommand::kSetReplicas:
+    case schema::MetaCommand::kSetDraining:
+    case schema::MetaCommand::kAddGroups:
+    case schema::MetaCommand::kSetToken:
+      return 1;
+    case schema::MetaCommand::kAddUser:
+    case schema::MetaCommand::kSetUser:
+    case schema::MetaCommand::kRemoveUser:
+    case schema::MetaCommand::kAddKey:
+    case schema::MetaCommand::kRemoveKey:
+    case schema::MetaCommand::kNoteKeyUse:
+      return 2;
+    case schema::MetaCommand::kPlanMove:
+    case schema::MetaCommand::kNoteSection:
+    case schema::MetaCommand::kForgetSection:
+    case schema::MetaCommand::kBalanceOff:
+      return net::kMovesCommandVersion;
+    case schema::MetaCommand::kCreateStream:
+      return parsed.create_stream().config().empty() && parsed.create_stream().creator().empty()
+                 ? 0
+                 : net::kConfigCommandVersion;
+    case schema::MetaCommand::kChangeStream:
+      return parsed.change_stream().config().empty() ? 0 : net::kConfigCommandVersion;
+    case schema::MetaCommand::kInitCluster:
+    case schema::MetaCommand::kDeleteStream:
+    case schema::MetaCommand::kAllocateProducers:
+    case schema::MetaCommand::kAddNode:
+    case schema::MetaCommand::kSetAddress:
+    case schema::MetaCommand::kRemoveNode:
+    case schema::MetaCommand::BODY_NOT_SET:
+      return 0;
+  }
+  return 0;
+}
+
+std::string MetaState::cluster_record() const {
+  schema::ClusterRecord record;
+  if (cluster_) record.set_cluster_id(cluster_->data(), cluster_->size());
+  record.set_ring_version(ring_version_);
+  for (const GroupId group : data_groups_) record.add_groups(group.value());
+  record.set_epoch(epoch_.value());
+  record.set_next_stream(next_stream_.value());
+  record.set_next_producer(next_producer_.value());
+  record.set_recovery(recovery_);
+  record.set_next_node(map_.next_node().value());
+  for (const std::string& key : cluster_keys_) record.add_cluster_keys(key);
+  for (const net::NodeRoute& node : map_.nodes()) {
+    schema::NodeRecord& out = *record.add_nodes();
+    out.set_node(node.replica.node.value());
+    out.set_incarnation(node.replica.incarnation.value());
+    out.set_address(node.address);
+    out.set_start(node.start);
+    out.set_start_mark(node.start_mark);
+    out.set_zone(node.zone);
+    out.set_draining(node.draining);
+    out.set_command_version(node.command_version);
+  }
+  return record.SerializeAsString();
+}
+
+std::vector<storage::StateWrite> MetaState::take_changes() {
+  std::vector<storage::StateWrite> writes;
+  if (std::exchange(cluster_changed_, false)) {
+    writes.push_back({.key = std::string(kClusterKey), .value = cluster_record()});
+  }
+  for (const GroupId group : map_.take_changes()) {
+    writes.push_back({.key = group_key(group), .value = group_record(map_.groups().at(group))});
+  }
+  if (moves_.take_changed()) {
+    writes.push_back({.key = std::string(MoveBook::kKey), .value = moves_.record()});
+  }
+  for (const StreamId id : std::exchange(changed_streams_, {})) {
+    const auto found = streams_.find(id);
+    writes.push_back({.key = stream_key(id),
+                      .value = found == streams_.end()
+                                   ? std::nullopt
+                                   : std::optional(stream_record(found->second))});
+  }
+  users_.take_changes(writes);
+  return writes;
+}
+
+void MetaState::for_each(
+    const std::function<void(std::string_view, std::string_view)>& visit) const {
+  visit(kClusterKey, cluster_record());
+  for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));
+  if (const auto moves = moves_.record()) visit(MoveBook::kKey, *moves);
+  for (const auto& [id, stream] : streams_) visit(stream_key(id), stream_record(stream));
+  users_.for_each(visit);
+}
+
+Result<void> MetaState::restore(std::string_view key, std::string_view value) {
+  if (key == kClusterKey) return restore_cluster(value);
+  if (key.size() == kGroupKeyBytes && key[0] == 'g') {
+    return restore_group(GroupId(load_be<std::uint32_t>(std::as_bytes(std::span(key)), 1)), value);
+  }
+  if (key == MoveBook::kKey) return moves_.restore(value);
+  if (key.starts_with('u')) return users_.restore(key, value);
+  if (key.size() != kStreamKeyBytes || key[0] != 't') {
+    return fail(Errc::kCorrupt, "a key of group 0's state has an unknown form");
+  }
+  return restore_stream(StreamId(load_be<std::uint64_t>(std::as_bytes(std::span(key)), 1)), value);
+}
+
+Result<void> MetaState::restore_cluster(std::string_view value) {
+  schema::ClusterRecord record;
+  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size()))) {
+    return fail(Errc::kCorrupt, "the cluster's record cannot be read");
+  }
+  ClusterId id{};
+  const bool initialised = !record.cluster_id().empty();
+  // It sorts first: once, and before any stream.
+  if (cluster_ || !streams_.empty() || record.next_stream() == 0 || record.next_producer() < 1 ||
+      (initialised && (record.cluster_id().size() != id.size() || record.groups().empty()))) {
+    return fail(Errc::kCorrupt, "the cluster's record is out of bounds");
+  }
+  if (initialised) {
+    std::memcpy(id.data(), record.cluster_id().data(), id.size());
+    cluster_ = id;
+  }
+  ring_version_ = record.ring_version();
+  data_groups_.clear();
+  for (const std::uint32_t group : record.groups()) data_groups_.emplace_back(group);
+  epoch_ = Epoch(record.epoch());
+  next_stream_ = StreamId(record.next_stream());
+  next_producer_ = ProducerId(record.next_producer());
+  recovery_ = record.recovery();
+  cluster_keys_.assign(record.cluster_keys().begin(), record.cluster_keys().end());
+  std::vector<net::NodeRoute> nodes;
+  for (const schema::NodeRecord& node : record.nodes()) {
+    nodes.push_back({.replica = {.node = NodeId(node.node()),
+                                 .incarnation = NodeIncarnation(node.incarnation())},
+                     .address = node.address(),
+                     .start = node.start(),
+                     .start_mark = node.start_mark(),
+                     .command_version = node.command_version(),
+                     .zone = node.zone(),
+                     .draining = node.draining()});
+  }
+  map_.restore_nodes(std::move(nodes), NodeId(std::max(1U, record.next_node())));
+  table_ = nullptr;
+  return {};
+}
+
+Result<void> MetaState::restore_group(GroupId group, std::string_view value) {
+  schema::GroupRecord record;
+  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
+      record.replicas().empty()) {
+    return fail(Errc::kCorrupt,
+                fmt::format("the record of group {} cannot be read", group.value()));
+  }
+  map_.restore_group(group, {.replicas = replicas_of(record.replicas()),
+                             .first_members = replicas_of(record.first_members())});
+  table_ = nullptr;
+  return {};
+}
+
+Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
+  schema::StreamRecord record;
+  if (!record.ParseFromArray(value.data(), static_cast<int>(value.size())) ||
+      !check_stream_name(record.name()) ||
+      !check_shard_count(static_cast<std::uint32_t>(record.shard_groups_size()))) {
+    return fail(Errc::kCorrupt, fmt::format("the record of stream {} cannot be read", id.value()));
+  }
+  if (id >= next_stream_ || streams_.contains(id)) {
+    return fail(Errc::kCorrupt, fmt::format("stream {} was never created", id.value()));
+  }
+  if (!by_name_.emplace(record.name(), id).second) {
+    return fail(Errc::kCorrupt, fmt::format("two streams are called '{}'", record.name()));
+  }
+  net::StreamRoute stream{.id = id,
+                          .name = record.name(),
+                          .shards = {},
+                          .retention_ms = record.retention_ms(),
+                          .retention_bytes = record.retention_bytes(),
+                          .created = record.created_us(),
+                          .creator = record.creator()};
+  for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
+  for (const schema::ConfigRecord& entry : record.config()) {
+    stream.config.emplace(entry.name(), entry.value());
+  }
+  TRY(decode_moved(record, stream));
+  shards_by_creator_[stream.creator] += stream.shards.size();
+  streams_.emplace(id, std::move(stream));
+  table_ = nullptr;
+  return {};
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,406 @@
+#include "server/state/meta/meta_state.h"
+
+#include <fmt/format.h>
+#include <google/protobuf/repeated_ptr_field.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/membership.h"
+#include "server/access/access_table.h"
+#include "server/base/stream_settings.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/placement.h"
+#include "server/state/meta/stream_config.h"
+#include "storage/format/record_batch.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::uint32_t kProducersAtOnceMax = 1'000'000;
+// Beyond this number of rotations, the oldest token is forgotten.
+constexpr std::size_t kClusterKeysMax = 1000;
+
+// After a recovery from a lost quorum entries of this group may be gone, whose ids are in use in
+// others: a producer that got one of them again would be told that its first batch is a duplicate.
+constexpr std::uint64_t kStreamsPassedOver = std::uint64_t{1} << 44;
+constexpr std::int64_t kProducersPassedOver = std::int64_t{1} << 52;
+// After a restore: clients that know the old cluster ignore tables with a lower epoch.
+constexpr std::uint64_t kEpochsPassedOver = std::uint64_t{1} << 32;
+
+net::NodeRoute node_heard(const schema::SetAddress& command) {
+  return {.replica = {.node = NodeId(command.node()),
+                      .incarnation = NodeIncarnation(command.incarnation())},
+          .address = command.address(),
+          .start = command.start(),
+          .start_mark = command.start_mark(),
+          .command_version = command.command_version(),
+          .zone = command.zone()};
+}
+
+std::vector<GroupReplicas> group_nodes(
+    const google::protobuf::RepeatedPtrField<schema::GroupNodes>& groups) {
+  std::vector<GroupReplicas> out;
+  for (const schema::GroupNodes& group : groups) {
+    out.push_back({.group = GroupId(group.group()), .nodes = {}});
+    for (const std::uint32_t node : group.nodes()) out.back().nodes.emplace_back(node);
+  }
+  return out;
+}
+
+}  // namespace
+
+// Without a table: one that is made of nothing says itself that it knows no stream yet.
+MetaState::MetaState() = default;
+
+Result<void> MetaState::apply(const Entry& entry) {
+  if (entry.header.kind == EntryKind::kBatch) {
+    return fail(Errc::kCorrupt,
+                fmt::format("entry {} of group 0 is a record batch", entry.header.index.value()));
+  }
+  if (entry.header.kind == EntryKind::kMembership) return note_recovery(entry);
+  if (entry.header.kind != EntryKind::kCommand) return {};
+  schema::MetaCommand command;
+  const Bytes bytes = entry.payload.bytes();
+  if (!command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+      command.body_case() == schema::MetaCommand::BODY_NOT_SET) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} of group 0 is not a command this build knows",
+                                            entry.header.index.value()));
+  }
+  last_outcome_ = carry_out(command, entry.header.append_time);
+  return {};
+}
+
+Result<void> MetaState::note_recovery(const Entry& entry) {
+  TRY_ASSIGN(membership, raft::decode_membership(entry.payload.bytes()));
+  if (membership.recovery <= recovery_) return {};
+  // One that this log does not have may have handed out ids, too.
+  const std::uint64_t steps = membership.recovery - recovery_;
+  recovery_ = membership.recovery;
+  next_stream_ = StreamId(next_stream_.value() + steps * kStreamsPassedOver);
+  next_producer_ =
+      ProducerId(next_producer_.value() + static_cast<std::int64_t>(steps) * kProducersPassedOver);
+  epoch_ = epoch_.next();
+  cluster_changed_ = true;
+  table_ = nullptr;
+  return {};
+}
+
+MetaOutcome MetaState::carry_out(const schema::MetaCommand& command, TimeUs now) {
+  switch (command.body_case()) {
+    case schema::MetaCommand::kInitCluster:
+      return init_cluster(command.init_cluster());
+    case schema::MetaCommand::kCreateStream:
+      return create_stream(command.create_stream(), now);
+    case schema::MetaCommand::kChangeStream:
+      return change_stream(command.change_stream());
+    case schema::MetaCommand::kDeleteStream:
+      return delete_stream(command.delete_stream().name());
+    case schema::MetaCommand::kAllocateProducers:
+      return allocate_producers(command.allocate_producers().count());
+    case schema::MetaCommand::kAddNode:
+      return add_node(command.add_node());
+    case schema::MetaCommand::kRemoveNode:
+      return map_changed(map_.remove_node(NodeId(command.remove_node().node())));
+    case schema::MetaCommand::kSetAddress:
+      return map_changed(map_.set_address(node_heard(command.set_address())));
+    case schema::MetaCommand::kSetDraining:
+      return map_changed(map_.set_draining(NodeId(command.set_draining().node()),
+                                           command.set_draining().draining()));
+    case schema::MetaCommand::kSetReplicas:
+      return set_replicas(command.set_replicas());
+    case schema::MetaCommand::kAddGroups:
+      return add_groups(command.add_groups());
+    case schema::MetaCommand::kSetToken:
+      return set_token(command.set_token());
+    case schema::MetaCommand::kAddUser:
+    case schema::MetaCommand::kSetUser:
+    case schema::MetaCommand::kRemoveUser:
+    case schema::MetaCommand::kAddKey:
+    case schema::MetaCommand::kRemoveKey:
+    case schema::MetaCommand::kNoteKeyUse: {
+      const auto changed = users_.apply(command, now);
+      return changed ? MetaOutcome(UsersChanged{}) : MetaOutcome(changed.error());
+    }
+    case schema::MetaCommand::kPlanMove:
+    case schema::MetaCommand::kNoteSection:
+    case schema::MetaCommand::kForgetSection:
+    case schema::MetaCommand::kBalanceOff: {
+      const auto changed = moves_.apply(command, now, streams_, data_groups_);
+      if (!changed) return changed.error();
+      if (const std::optional<StreamId>& stream = *changed) catalogue_changed(*stream);
+      return MapChanged{};
+    }
+    case schema::MetaCommand::BODY_NOT_SET:
+      break;
+  }
+  return Error(Errc::kInternal, "a command without a body");
+}
+
+MetaOutcome MetaState::init_cluster(const schema::InitCluster& command) {
+  if (cluster_) return ClusterInitialised{};
+  ClusterId id{};
+  if (command.cluster_id().size() != id.size() || command.groups().empty()) {
+    return Error(Errc::kInvalidArgument, "a cluster needs an id of 16 bytes and a data group");
+  }
+  std::memcpy(id.data(), command.cluster_id().data(), id.size());
+  cluster_ = id;
+  ring_version_ = command.ring_version();
+  std::vector<net::NodeRoute> nodes;
+  nodes.push_back({.replica = {.node = NodeId(command.node()),
+                               .incarnation = NodeIncarnation(command.node_incarnation())},
+                   .address = {}});
+  for (const schema::NodeRecord& other : command.others()) {
+    nodes.push_back({.replica = {.node = NodeId(other.node()),
+                                 .incarnation = NodeIncarnation(other.incarnation())},
+                     .address = {}});
+  }
+  for (const std::uint32_t group : command.groups()) data_groups_.emplace_back(group);
+  map_.begin(nodes, data_groups_);
+  epoch_ = epoch_.next();
+  cluster_changed_ = true;
+  table_ = nullptr;
+  return ClusterInitialised{};
+}
+
+MetaOutcome MetaState::create_stream(const schema::CreateStream& command, TimeUs now) {
+  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialised yet");
+  if (auto checked = check_stream_name(command.name()); !checked) return checked.error();
+  if (auto checked = check_shard_count(command.shards()); !checked) return checked.error();
+  auto wanted = update_stream(
+      {.id = {}, .name = command.name(), .shards = std::vector<GroupId>(command.shards())},
+      {.retention_ms = command.retention_ms(),
+       .retention_bytes = command.retention_bytes(),
+       .config = decode_config(command.config())});
+  if (!wanted) return wanted.error();
+  if (const net::StreamRoute* stream = find(command.name())) {
+    const auto same = check_same_settings(*stream, {.shards = command.shards(),
+                                                    .retention_ms = wanted->retention_ms,
+                                                    .retention_bytes = wanted->retention_bytes});
+    if (!same) return same.error();
+    return StreamCreated{.id = stream->id, .existed = true};
+  }
+  if (streams_.size() >= kStreamsMax) {
+    // Not kOverloaded: clients would retry, and hold up their records for other streams.
+    return Error(Errc::kInvalidArgument,
+                 fmt::format("stream limit reached ({} streams); delete some", streams_.size()));
+  }
+  if (auto checked = check_shard_quota(command.creator(), command.shards()); !checked) {
+    return checked.error();
+  }
+  const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
+  next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);
+  wanted->id = id;
+  wanted->shards = place_stream(id, command.shards(), data_groups_);
+  wanted->created = now;
+  wanted->creator = command.creator();
+  shards_by_creator_[command.creator()] += command.shards();
+  streams_.emplace(id, *std::move(wanted));
+  by_name_.emplace(command.name(), id);
+  catalogue_changed(id);
+  return StreamCreated{.id = id};
+}
+
+Result<void> MetaState::check_shard_quota(const std::string& creator, std::uint32_t shards) const {
+  const auto users = users_.table();
+  const auto user = users->find(creator);
+  if (user == users->end() || user->second.may(Right::kAdmin, {})) return {};
+  const auto found = shards_by_creator_.find(creator);
+  const std::uint64_t held = found == shards_by_creator_.end() ? 0 : found->second;
+  const std::uint32_t limit = user->second.max_shards.value_or(kDefaultMaxShards);
+  if (held + shards <= limit) return {};
+  // Not kOverloaded, for the same reason as at the stream limit.
+  return fail(Errc::kInvalidArgument,
+              fmt::format("user '{}' has created {} of at most {} shards, and the stream needs {}; "
+                          "delete streams, or raise the limit with: logctl users set {} "
+                          "--max-shards N",
+                          creator, held, limit, shards, creator));
+}
+
+MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
+  const net::StreamRoute* found = find(command.name());
+  if (found == nullptr) {
+    return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", command.name()));
+  }
+  net::StreamRoute& stream = streams_.at(found->id);
+  StreamUpdate update{.config = decode_config(command.config())};
+  if (command.has_retention_ms()) update.retention_ms = command.retention_ms();
+  if (command.has_retention_bytes()) update.retention_bytes = command.retention_bytes();
+  auto updated = update_stream(stream, update);
+  if (!updated) return updated.error();
+  stream = *std::move(updated);
+  catalogue_changed(stream.id);
+  return StreamChanged{.id = stream.id};
+}
+
+MetaOutcome MetaState::delete_stream(const std::string& name) {
+  const net::StreamRoute* stream = find(name);
+  if (stream == nullptr) {
+    return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
+  }
+  const StreamId id = stream->id;
+  std::uint64_t& held = shards_by_creator_.at(stream->creator);
+  held -= stream->shards.size();
+  if (held == 0) shards_by_creator_.erase(stream->creator);
+  by_name_.erase(name);
+  streams_.erase(id);
+  catalogue_changed(id);
+  return StreamDeleted{.id = id};
+}
+
+MetaOutcome MetaState::allocate_producers(std::uint32_t count) {
+  const std::int64_t ids = count * kIdsPerProducer;
+  if (count == 0 || count > kProducersAtOnceMax ||
+      next_producer_.value() > kContentIds.value() - ids) {
+    return Error(Errc::kInvalidArgument, fmt::format("ids for {} producers at once", count));
+  }
+  const ProducerId first = next_producer_;
+  next_producer_ = ProducerId(first.value() + ids);
+  cluster_changed_ = true;
+  return ProducersAllocated{.first = first, .count = count};
+}
+
+MetaOutcome MetaState::add_node(const schema::AddNode& command) {
+  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialised yet");
+  const std::size_t before = map_.nodes().size();
+  const auto added = map_.add_node(
+      NodeIncarnation(command.incarnation()),
+      command.has_replaces() ? std::optional(NodeId(command.replaces())) : std::nullopt);
+  if (!added) return added.error();
+  const bool existed = map_.nodes().size() == before && !command.has_replaces();
+  if (!existed) static_cast<void>(map_changed({}));
+  return NodeAdded{.id = *added};
+}
+
+MetaOutcome MetaState::set_replicas(const schema::SetReplicas& command) {
+  Result<void> outcome;
+  for (const GroupReplicas& wanted : group_nodes(command.groups())) {
+    // What was done before a failure stays.
+    outcome = map_.set_replicas(wanted, epoch_.next());
+    if (!outcome) break;
+  }
+  static_cast<void>(map_changed({}));
+  return outcome ? MetaOutcome(MapChanged{}) : MetaOutcome(outcome.error());
+}
+
+MetaOutcome MetaState::add_groups(const schema::AddGroups& command) {
+  if (!cluster_) return Error(Errc::kUnavailable, "the cluster is not initialised yet");
+  std::vector<GroupReplicas> groups = group_nodes(command.groups());
+  if (data_groups_.size() + groups.size() > ClusterMap::kGroupsMax) {
+    return Error(Errc::kOverloaded, fmt::format("a cluster has at most {} groups; this one has {}",
+                                                ClusterMap::kGroupsMax, data_groups_.size()));
+  }
+  for (GroupReplicas& wanted : groups) {
+    wanted.group = GroupId(data_groups_.back().value() + 1);
+    if (const auto added = map_.add_group(wanted, epoch_.next()); !added) {
+      // The groups before it stay.
+      static_cast<void>(map_changed({}));
+      return added.error();
+    }
+    data_groups_.push_back(wanted.group);
+  }
+  return map_changed({});
+}
+
+TokenState MetaState::token_state(std::string_view cluster_key) const {
+  if (std::ranges::find(cluster_keys_, cluster_key) == cluster_keys_.end()) return TokenState::kNew;
+  return cluster_key == cluster_keys_.back() ? TokenState::kCurrent : TokenState::kRetired;
+}
+
+MetaOutcome MetaState::set_token(const schema::SetToken& command) {
+  const TokenState state = token_state(command.cluster_key());
+  if (command.cluster_key().empty() || state == TokenState::kRetired) {
+    return Error(Errc::kInvalidArgument, "the cluster key is empty, or its token was rotated");
+  }
+  if (state == TokenState::kCurrent) return TokenSet{};
+  if (cluster_keys_.size() >= kClusterKeysMax) cluster_keys_.erase(cluster_keys_.begin());
+  cluster_keys_.push_back(command.cluster_key());
+  cluster_changed_ = true;
+  return TokenSet{};
+}
+
+MetaOutcome MetaState::map_changed(const Result<void>& outcome) {
+  if (!outcome) return outcome.error();
+  epoch_ = epoch_.next();
+  cluster_changed_ = true;
+  table_ = nullptr;
+  return MapChanged{};
+}
+
+const net::StreamRoute* MetaState::find(std::string_view name) const {
+  const auto found = by_name_.find(name);
+  return found == by_name_.end() ? nullptr : &streams_.at(found->second);
+}
+
+void MetaState::catalogue_changed(StreamId stream) {
+  epoch_ = epoch_.next();
+  cluster_changed_ = true;
+  changed_streams_.insert(stream);
+  if (table_) stale_streams_.insert(stream);
+}
+
+const MetaOutcome& MetaState::last_outcome() const {
+  CHECK(last_outcome_.has_value());
+  return *last_outcome_;
+}
+
+std::shared_ptr<const net::RoutingTable> MetaState::table() const {
+  if (table_ && stale_streams_.empty()) return table_;
+  std::shared_ptr<net::RoutingTable> next;
+  if (!table_) {
+    next = std::make_shared<net::RoutingTable>(epoch_, data_groups_, streams_);
+    std::vector<net::NodeRoute> nodes = map_.nodes();
+    std::ranges::sort(nodes, {}, &net::NodeRoute::replica);
+    next->set_nodes(std::move(nodes));
+    next->set_group_routes(map_.groups());
+  } else {
+    const std::vector<StreamId> changed(stale_streams_.begin(), stale_streams_.end());
+    next = std::make_shared<net::RoutingTable>(table_->changed(epoch_, changed, streams_));
+  }
+  next->set_next_stream(next_stream_);
+  table_ = std::move(next);
+  stale_streams_.clear();
+  return table_;
+}
+
+void MetaState::set_sections(ShardKey shard, std::vector<net::Section> sections) {
+  net::StreamRoute& stream = streams_.at(shard.stream);
+  stream.shards.at(shard.shard.value()) = sections.back().group;
+  stream.moved.erase(shard.shard);
+  if (sections.back().number > 0) stream.moved[shard.shard].sections = std::move(sections);
+  catalogue_changed(shard.stream);
+}
+
+void MetaState::reset() { *this = MetaState(); }
+
+void MetaState::begin_anew(const ClusterId& cluster, const net::NodeRoute& node) {
+  cluster_ = cluster;
+  map_ = ClusterMap();
+  map_.begin({node}, data_groups_);
+  // The new groups have had none.
+  recovery_ = 0;
+  next_stream_ = StreamId(next_stream_.value() + kStreamsPassedOver);
+  next_producer_ = ProducerId(next_producer_.value() + kProducersPassedOver);
+  epoch_ = Epoch(epoch_.value() + kEpochsPassedOver);
+  cluster_changed_ = true;
+  table_ = nullptr;
+}
+
+}  // namespace lignum::server

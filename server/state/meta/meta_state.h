@@ -1,0 +1,226 @@
+#pragma once
+
+// The state machine of group 0: the cluster's identity and nodes, the streams and the placement of
+// their shards, the next producer id, and the users.
+//
+// Owned by a MetaGroup; called on its lane. All its decisions (stream ids, placements, the epoch)
+// are a function of the log, so every replica decides alike. A command that cannot be carried out
+// is not an error of apply(); last_outcome() returns its result. After a change of the catalogue
+// table() returns a new snapshot with a higher epoch.
+//
+// Pairs: "c" -> ClusterRecord, "g" group (big-endian u32) -> GroupRecord, "m" -> BalanceRecord, "t"
+// stream id (big-endian u64) -> StreamRecord, "u" name -> UserRecord.
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+#include "net/routing/hash_ring.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/access/access_table.h"
+#include "server/base/state_machine.h"
+#include "server/state/meta/cluster_map.h"
+#include "server/state/meta/move_table.h"
+#include "server/state/meta/placement.h"
+#include "server/state/meta/stream_config.h"
+#include "server/state/meta/user_table.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::schema {
+class ChangeStream;
+class CreateStream;
+class InitCluster;
+class SetToken;
+class AddNode;
+class AddGroups;
+class MetaCommand;
+class SetReplicas;
+}  // namespace lignum::schema
+
+namespace lignum::server {
+
+using ClusterId = std::array<std::byte, 16>;
+
+// Ids reserved for each producer, which gets one of them; see kIdsPerStream.
+inline constexpr std::int64_t kIdsPerProducer = std::int64_t{1} << 28;
+
+struct InitClusterCommand {
+  ClusterId cluster{};
+  ReplicaId node;
+  std::vector<GroupId> data_groups;  // ascending, not empty
+  // Further members from the start.
+  std::vector<ReplicaId> others;
+};
+
+struct CreateStreamCommand {
+  std::string name;
+  std::uint32_t shards = 0;
+  std::int64_t retention_ms = -1;
+  std::int64_t retention_bytes = -1;
+  // A random number that selects one of the reserved ids for the stream.
+  std::uint64_t pick = 0;
+  ConfigChanges config{};
+  // As in net::StreamRoute.
+  std::string creator{};
+};
+
+// Settings that are absent stay as they are.
+struct ChangeStreamCommand {
+  std::string name;
+  std::optional<std::int64_t> retention_ms;
+  std::optional<std::int64_t> retention_bytes;
+  ConfigChanges config{};
+};
+
+// Payloads of kCommand entries. The caller has checked names and counts (stream_settings.h); apply
+// checks them again.
+[[nodiscard]] Payload encode_init_cluster(const InitClusterCommand& command);
+[[nodiscard]] Payload encode_create_stream(const CreateStreamCommand& command);
+[[nodiscard]] Payload encode_change_stream(const ChangeStreamCommand& command);
+[[nodiscard]] Payload encode_delete_stream(std::string_view name);
+[[nodiscard]] Payload encode_allocate_producers(std::uint32_t count);
+[[nodiscard]] Payload encode_add_node(NodeIncarnation incarnation, std::optional<NodeId> replaces);
+[[nodiscard]] Payload encode_remove_node(NodeId node);
+[[nodiscard]] Payload encode_set_address(const net::NodeRoute& node);
+[[nodiscard]] Payload encode_set_draining(NodeId node, bool draining);
+// Up to kPlacesAtOnceMax groups.
+[[nodiscard]] Payload encode_set_replicas(std::span<const GroupReplicas> groups);
+// Their numbers follow those of the groups that are there.
+[[nodiscard]] Payload encode_add_groups(std::span<const GroupReplicas> groups);
+inline constexpr std::size_t kPlacesAtOnceMax = 1000;
+[[nodiscard]] Payload encode_set_token(std::string_view cluster_key);
+
+[[nodiscard]] Payload payload_of(const schema::MetaCommand& command);
+
+// The lowest command version of a replica that understands the command.
+[[nodiscard]] std::uint32_t command_version_of(const Payload& command);
+
+struct ClusterInitialised {};
+struct StreamCreated {
+  StreamId id;
+  // The stream existed already, with the same settings.
+  bool existed = false;
+};
+struct StreamChanged {
+  StreamId id;
+};
+struct StreamDeleted {
+  StreamId id;
+};
+struct ProducersAllocated {
+  // Ids [first, first + count * kIdsPerProducer) are for `count` producers.
+  ProducerId first;
+  std::uint32_t count = 0;
+};
+struct NodeAdded {
+  NodeId id;
+};
+// A node, or the places of replicas or shards were changed.
+struct MapChanged {};
+struct TokenSet {};
+struct UsersChanged {};
+using MetaOutcome =
+    std::variant<ClusterInitialised, StreamCreated, StreamChanged, StreamDeleted,
+                 ProducersAllocated, NodeAdded, MapChanged, TokenSet, UsersChanged, Error>;
+
+class MetaState final : public StateMachine {
+ public:
+  MetaState();
+
+  Result<void> apply(const Entry& entry) override;
+  [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;
+  void for_each(const std::function<void(std::string_view key, std::string_view value)>& visit)
+      const override;
+  Result<void> restore(std::string_view key, std::string_view value) override;
+  void reset() override;
+  // Turns the restored catalogue of a backup into that of a new cluster, of which `node` is the
+  // only one. No id that the old cluster has given out since the backup is given out again.
+  void begin_anew(const ClusterId& cluster, const net::NodeRoute& node);
+  // Also for a restore: the shard, which must exist, has these sections. They are consecutive.
+  void set_sections(ShardKey shard, std::vector<net::Section> sections);
+
+  // Returns the result of the newest command. Precondition: a command was applied.
+  [[nodiscard]] const MetaOutcome& last_outcome() const;
+
+  // Empty before InitCluster is applied.
+  [[nodiscard]] const std::optional<ClusterId>& cluster() const { return cluster_; }
+  [[nodiscard]] const std::vector<GroupId>& data_groups() const { return data_groups_; }
+  [[nodiscard]] const ClusterMap& map() const { return map_; }
+  // The state of the token from which this public key is derived.
+  [[nodiscard]] TokenState token_state(std::string_view cluster_key) const;
+  [[nodiscard]] const UserBook& users() const { return users_; }
+  [[nodiscard]] const MoveBook& moves() const { return moves_; }
+  // All stream ids assigned so far are below this.
+  [[nodiscard]] StreamId next_stream() const { return next_stream_; }
+  // The newest snapshot; never null.
+  [[nodiscard]] std::shared_ptr<const net::RoutingTable> table() const;
+  // All producer ids allocated so far are below this.
+  [[nodiscard]] ProducerId next_producer() const { return next_producer_; }
+
+ private:
+  [[nodiscard]] MetaOutcome carry_out(const schema::MetaCommand& command, TimeUs now);
+  [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
+  [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, TimeUs now);
+  // kInvalidArgument if `shards` more would exceed the --max-shards of the user `creator`.
+  [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,
+                                               std::uint32_t shards) const;
+  [[nodiscard]] MetaOutcome change_stream(const schema::ChangeStream& command);
+  [[nodiscard]] MetaOutcome delete_stream(const std::string& name);
+  [[nodiscard]] MetaOutcome allocate_producers(std::uint32_t count);
+  [[nodiscard]] MetaOutcome add_node(const schema::AddNode& command);
+  [[nodiscard]] MetaOutcome set_replicas(const schema::SetReplicas& command);
+  [[nodiscard]] MetaOutcome add_groups(const schema::AddGroups& command);
+  [[nodiscard]] MetaOutcome set_token(const schema::SetToken& command);
+  // Stores the recovery number of a membership entry.
+  Result<void> note_recovery(const Entry& entry);
+  [[nodiscard]] const net::StreamRoute* find(std::string_view name) const;
+  void catalogue_changed(StreamId stream);
+  // After a change of map_, if it succeeded.
+  [[nodiscard]] MetaOutcome map_changed(const Result<void>& outcome);
+  Result<void> restore_cluster(std::string_view value);
+  Result<void> restore_group(GroupId group, std::string_view value);
+  Result<void> restore_stream(StreamId id, std::string_view value);
+  [[nodiscard]] std::string cluster_record() const;
+
+  std::optional<ClusterId> cluster_;
+  std::uint32_t ring_version_ = net::kRingVersion;
+  // Oldest first. The last one is that of the current token.
+  std::vector<std::string> cluster_keys_;
+  ClusterMap map_;
+  std::vector<GroupId> data_groups_;
+  Epoch epoch_;
+  StreamId next_stream_{kIdsPerStream};
+  ProducerId next_producer_{1};
+  // The newest recovery number in the log (raft/recovery.h).
+  std::uint64_t recovery_ = 0;
+  std::map<StreamId, net::StreamRoute> streams_;
+  std::map<std::string, StreamId, std::less<>> by_name_;
+  // The number of shards in streams_, by their creator. Without entries of 0.
+  std::map<std::string, std::uint64_t> shards_by_creator_;
+  UserBook users_;
+  MoveBook moves_;
+
+  std::optional<MetaOutcome> last_outcome_;
+  // Built on demand after a change: from the previous table and the streams that changed since.
+  mutable std::shared_ptr<const net::RoutingTable> table_;
+  mutable std::set<StreamId> stale_streams_;
+  bool cluster_changed_ = false;
+  std::set<StreamId> changed_streams_;
+};
+
+}  // namespace lignum::server

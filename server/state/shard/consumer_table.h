@@ -1,0 +1,151 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::schema {
+class ConsumerCommand;
+}  // namespace lignum::schema
+
+namespace lignum::server {
+
+// The number of shards of kConsumersStream.
+inline constexpr std::uint32_t kConsumersShards = 16;
+// The first net::kCommandVersion that has the commands below.
+inline constexpr std::uint32_t kConsumersCommandVersion = 3;
+
+// A consumer group, and the shard that keeps it.
+struct ConsumerKey {
+  ShardKey home;
+  std::string name;
+  friend auto operator<=>(const ConsumerKey&, const ConsumerKey&) = default;
+};
+
+// How far a consumer group has read one shard.
+struct Committed {
+  // The next offset to read. Clients may store any number.
+  std::int64_t offset = 0;
+  // Whatever the client stores with it.
+  std::string text{};
+  // The leader epoch of the last record read, as the client has sent it (KIP-320). -1: none.
+  std::int32_t leader_epoch = -1;
+  friend bool operator==(const Committed&, const Committed&) = default;
+};
+using CommittedOffsets = std::map<ShardKey, Committed>;
+
+// What is stored of a consumer group.
+struct StoredConsumers {
+  // By the id of the stream, so a new stream with an old name has no offsets.
+  CommittedOffsets offsets;
+  // An encoded schema::ConsumerMembers, as of the last rebalance. Empty if the consumer group has
+  // never had members.
+  std::string members;
+  // Stamp of the last commit or rebalance.
+  TimeUs active = 0;
+  // About the size of `offsets`.
+  std::size_t offset_bytes = 0;
+  // The first user that has stored something in it. Empty in a cluster without users.
+  std::string creator{};
+  friend bool operator==(const StoredConsumers&, const StoredConsumers&) = default;
+};
+
+// Payloads of kCommand entries; see ConsumerCommand in net/proto/commands.proto. `user` becomes
+// the creator of a consumer group that has none. `shard_bytes_max` is the limit for all consumer
+// groups of the shard; 0 means ConsumerTable::kShardBytesMax.
+[[nodiscard]] Payload encode_commit_offsets(const ConsumerKey& key, const CommittedOffsets& offsets,
+                                            const std::string& user = {},
+                                            std::size_t shard_bytes_max = 0);
+[[nodiscard]] Payload encode_set_members(const ConsumerKey& key, const std::string& members,
+                                         const std::string& user = {},
+                                         std::size_t shard_bytes_max = 0);
+[[nodiscard]] Payload encode_forget_consumers(const ConsumerKey& key,
+                                              std::optional<TimeUs> idle_since);
+[[nodiscard]] Payload encode_forget_streams(const ConsumerKey& key,
+                                            const std::set<StreamId>& streams);
+// `shards` must not be empty.
+[[nodiscard]] Payload encode_forget_shards(const ConsumerKey& key,
+                                           const std::set<ShardKey>& shards);
+
+// The consumer groups of all shards of a data group: a part of its replicated state.
+//
+// Owned by ShardState. Offsets are state, not records, so nothing has to be compacted and a new
+// leader has nothing to load. A command that would exceed a limit has no effect, on all replicas.
+//
+// Pairs: 't' stream u64 shard u32 name -> ConsumersRecord. They sort after those of the shards.
+class ConsumerTable {
+ public:
+  // Limit for the offsets of one consumer group, and for its members. So its pair fits into an
+  // image and into a message.
+  static constexpr std::size_t kPartBytesMax = std::size_t{4} << 20;
+  // Default limit for the memory of all consumer groups of one shard. The leader puts its own into
+  // each command, so all replicas decide alike. Those of one creator may grow only while they take
+  // no more than remains free (the rule of net/wire/budget.h).
+  static constexpr std::size_t kShardBytesMax = std::size_t{16} << 20;
+  // What an offset counts, without its text.
+  static constexpr std::size_t kOffsetBytes = 48;
+  // What an offset takes in memory beyond that. It does not count against kPartBytesMax.
+  static constexpr std::size_t kOffsetOverheadBytes = 64;
+
+  using Groups = std::map<ConsumerKey, StoredConsumers>;
+
+  // `stamp` is the append time of the command's entry.
+  void apply(const schema::ConsumerCommand& command, TimeUs stamp);
+  // False if the last command would have exceeded a limit.
+  [[nodiscard]] bool last_fitted() const { return last_fitted_; }
+  // The shard is gone.
+  void drop(ShardKey home);
+
+  // Null if nothing is stored. Valid until the next change.
+  [[nodiscard]] const StoredConsumers* find(const ConsumerKey& key) const;
+  [[nodiscard]] const Groups& groups() const { return groups_; }
+  // The approximate memory of all consumer groups, in bytes.
+  [[nodiscard]] std::size_t bytes() const;
+
+  // As in StateMachine. restore() returns the consumer group that it has added.
+  void take_changes(std::vector<storage::StateWrite>& writes);
+  void for_each(const std::function<void(std::string_view, std::string_view)>& visit) const;
+  [[nodiscard]] Result<const Groups::value_type*> restore(std::string_view key,
+                                                          std::string_view value);
+
+  // Returns the shard in the key of a pair. Empty if the pair is not of this table.
+  [[nodiscard]] static std::optional<ShardKey> home_of(std::string_view key);
+  // Returns the value of a pair without the members. Empty if nothing is left.
+  [[nodiscard]] static std::optional<std::string> without_members(std::string_view value);
+
+ private:
+  // Both return false, and change nothing, if the result would be more than `room` bytes larger.
+  [[nodiscard]] static bool commit(const schema::ConsumerCommand& command, std::size_t room,
+                                   StoredConsumers& stored);
+  [[nodiscard]] static bool set_members(const std::string& members, std::size_t room,
+                                        StoredConsumers& stored);
+
+  // Returns by how many bytes a consumer group may grow. It must not be counted at the moment.
+  [[nodiscard]] std::size_t room_for(const ConsumerKey& key, const StoredConsumers& stored,
+                                     std::size_t shard_bytes_max) const;
+  // Add a consumer group to the sizes below, and remove it.
+  void count(const ConsumerKey& key, const StoredConsumers& stored);
+  void uncount(const ConsumerKey& key, const StoredConsumers& stored);
+
+  Groups groups_;
+  // The sizes of the consumer groups in each shard.
+  std::map<ShardKey, std::size_t> bytes_;
+  // The same by shard and creator. Without entries of 0.
+  std::map<std::pair<ShardKey, std::string>, std::size_t> creator_bytes_;
+  std::set<ConsumerKey> changed_;
+  bool last_fitted_ = true;
+};
+
+}  // namespace lignum::server

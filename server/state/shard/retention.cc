@@ -1,0 +1,82 @@
+#include "server/state/shard/retention.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
+#include "net/peer/peer_message.h"
+#include "raft/base/types.h"
+#include "server/state/shard/shard_state.h"
+
+namespace lignum::server {
+
+Offset young_start(const Shard& shard, const RetentionView& view) {
+  if (shard.retention_ms < 0) return shard.start;
+  const auto old = view.appended_before(shard.retention_ms);
+  if (!old) return shard.start;
+  // No record that young: all of them go. Entries in flight lie at and above `next`.
+  const Offset young = view.find_time(*old + 1).value_or(shard.next);
+  return std::max(shard.start, std::min(young, shard.next));
+}
+
+std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view) {
+  if (shard.start == shard.next) return std::nullopt;
+  Offset start = young_start(shard, view);
+  start = std::max(start, view.fitting);
+  // Entries in flight lie at and above `next`; they are not judged yet.
+  start = std::min(start, shard.next);
+  return start > shard.start ? std::optional(start) : std::nullopt;
+}
+
+namespace {
+
+// The end of the first batch with which the shard has more than `bytes`; there is one.
+std::optional<Offset> end_above(std::uint64_t bytes, const SizeView& view) {
+  Offset low = view.start;
+  Offset high = view.next;
+  while (low < high) {
+    const Offset middle = low + (high - low) / 2;
+    const auto below = view.bytes_below(middle);
+    if (!below) return std::nullopt;
+    if (*below > bytes) {
+      high = middle;
+    } else {
+      low = middle.next();
+    }
+  }
+  return low;
+}
+
+// The end of the last batch that lies in the first `bytes` of the shard; there is one.
+std::optional<Offset> end_within(std::uint64_t bytes, const SizeView& view) {
+  const auto beyond = end_above(bytes, view);
+  if (!beyond) return std::nullopt;
+  const auto within = view.bytes_below(Offset(beyond->value() - 1));
+  return within ? end_above(*within - 1, view) : std::nullopt;
+}
+
+}  // namespace
+
+net::ShardSize measure_shard(std::uint64_t kept, const SizeView& view) {
+  net::ShardSize size;
+  const auto bytes = view.bytes_below(view.next);
+  if (!bytes) return size;
+  size.bytes = *bytes;
+  std::uint64_t done = 0;
+  while (size.bytes - done > kept && size.oldest.size() < net::kOldPiecesMax) {
+    const std::uint64_t part = (size.bytes - done - kept) / 8;
+    auto end = end_above(done, view);
+    const auto first = end ? view.bytes_below(*end) : std::nullopt;
+    if (!first) break;
+    const bool one_batch = *first >= done + part;
+    if (!one_batch) end = end_within(done + part, view);
+    const auto below = end ? view.bytes_below(*end) : std::nullopt;
+    const auto last = end ? view.time_at(Offset(end->value() - 1)) : std::nullopt;
+    if (!below || !last) break;
+    size.oldest.push_back({.last = *last, .bytes = *below - done, .one_batch = one_batch});
+    done = *below;
+  }
+  return size;
+}
+
+}  // namespace lignum::server

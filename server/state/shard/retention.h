@@ -1,0 +1,53 @@
+#pragma once
+
+// Where retention cuts a shard, by age and by size. Pure functions.
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+
+#include "net/peer/peer_message.h"
+#include "raft/base/types.h"
+#include "server/state/shard/shard_state.h"
+
+namespace lignum::server {
+
+// The facts about one shard that retention needs.
+struct RetentionView {
+  // Returns the highest stamp of the records that are at least this old (append_ages.h). Empty if
+  // unknown.
+  std::function<std::optional<TimeUs>(std::int64_t age_ms)> appended_before;
+  // Returns the first offset appended at or after this time. Empty if every record is older.
+  std::function<std::optional<Offset>(TimeUs)> find_time;
+  // The first offset to keep so that the stream stays within its size limit
+  // (server/group/stream_sizes.h).
+  Offset fitting;
+};
+
+// Returns the first offset that is young enough to keep, or the shard's start if no record is too
+// old.
+[[nodiscard]] Offset young_start(const Shard& shard, const RetentionView& view);
+
+// Returns the new first offset of the shard, or nothing if no record must be deleted.
+[[nodiscard]] std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view);
+
+// A part of a shard, and the facts about it that the measurement needs.
+struct SizeView {
+  // Begins with a batch. An empty part has two equal offsets.
+  Offset start;
+  Offset next;
+  // Returns the bytes of the entries from `start` up to an offset, without an entry that contains
+  // the offset. Empty if the log cannot tell now.
+  std::function<std::optional<std::uint64_t>(Offset)> bytes_below;
+  // Returns the append time of the entry that contains an offset.
+  std::function<std::optional<TimeUs>(Offset)> time_at;
+};
+
+// Measures a part of a shard. ShardSize::oldest covers all but the newest `kept` bytes, and at most
+// one batch more, but has no more than net::kOldPiecesMax pieces. Each piece is at most an eighth
+// of what follows, down to single batches. So pieces can be chosen that add up to any amount that
+// must be deleted. If the log cannot tell the size, it counts as 0, so that nothing is deleted
+// because of a guess.
+[[nodiscard]] net::ShardSize measure_shard(std::uint64_t kept, const SizeView& view);
+
+}  // namespace lignum::server

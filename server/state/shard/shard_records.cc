@@ -1,0 +1,312 @@
+// The commands (declared in shard_state.h) and the pairs of ShardState as bytes.
+
+#include "server/state/shard/shard_records.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/routing/sections.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/state/shard/append_ages.h"
+#include "server/state/shard/consumer_table.h"
+#include "server/state/shard/producer_table.h"
+#include "server/state/shard/shard_state.h"
+#include "storage/format/byte_order.h"
+
+namespace lignum::server {
+
+namespace {
+
+constexpr std::size_t kProducerKeyBytes = 21;
+constexpr std::size_t kShardAt = 9;
+constexpr std::size_t kProducerAt = 13;
+
+std::string key_text(std::size_t bytes, ShardKey key) {
+  std::string text(bytes, '\0');
+  text[0] = 's';
+  const auto raw = std::as_writable_bytes(std::span(text));
+  store_be<std::uint64_t>(raw, 1, key.stream.value());
+  store_be<std::uint32_t>(raw, kShardAt, key.shard.value());
+  return text;
+}
+
+constexpr std::uint32_t kSequenceMax = std::numeric_limits<std::int32_t>::max();
+
+Payload encode(const schema::ShardCommand& command) {
+  std::vector<std::byte> bytes(command.ByteSizeLong());
+  command.SerializeToArray(bytes.data(), static_cast<int>(bytes.size()));
+  return Payload(std::move(bytes));
+}
+
+template <class Body>
+Body& name(ShardKey shard, Body& body) {
+  body.set_stream(shard.stream.value());
+  body.set_shard(shard.shard.value());
+  return body;
+}
+
+void put(const ShardSettings& settings, schema::OpenShard& open) {
+  name(settings.key, open);
+  open.set_start(settings.start.value());
+  open.set_chain_low(settings.chain.low);
+  open.set_chain_high(settings.chain.high);
+  open.set_retention_ms(settings.retention_ms);
+  open.set_retention_bytes(settings.retention_bytes);
+}
+
+}  // namespace
+
+Payload encode_open_shard(const ShardSettings& settings) {
+  schema::ShardCommand command;
+  put(settings, *command.mutable_open());
+  return encode(command);
+}
+
+Payload encode_drop_shard(ShardKey shard) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_drop());
+  return encode(command);
+}
+
+Payload encode_trim_shard(ShardKey shard, Offset start) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_trim()).set_start(start.value());
+  return encode(command);
+}
+
+Payload encode_seal_shard(ShardKey shard, GroupId to) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_seal()).set_group(to.value());
+  return encode(command);
+}
+
+Payload encode_seal_shard(ShardKey shard, const net::Section& known_successor) {
+  schema::ShardCommand command;
+  encode_section(known_successor, *name(shard, *command.mutable_seal()).mutable_known());
+  return encode(command);
+}
+
+Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after) {
+  schema::ShardCommand command;
+  schema::TakeShard& take = *command.mutable_take();
+  put({.key = shard,
+       .start = before.next,
+       .chain = before.chain,
+       .retention_ms = before.retention_ms,
+       .retention_bytes = before.retention_bytes},
+      *take.mutable_open());
+  take.set_after_us(after);
+  take.set_last_append_us(before.last_append);
+  take.set_event_lead_us(before.event_lead);
+  if (mutant(Mutant::kProducersStayBehind)) return encode(command);
+  if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
+  for (const auto& [id, session] : before.producers.sessions()) {
+    schema::TakenProducer& producer = *take.add_producers();
+    producer.set_id(id.value());
+    producer.set_record(encode_producer_record(session));
+  }
+  return encode(command);
+}
+
+Payload encode_forget_producers(ShardKey shard) {
+  schema::ShardCommand command;
+  name(shard, *command.mutable_forget_producers());
+  return encode(command);
+}
+
+Payload encode_compared(std::uint64_t recovery) {
+  schema::ShardCommand command;
+  command.set_compared(recovery);
+  return encode(command);
+}
+
+Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us) {
+  schema::ShardCommand command;
+  command.mutable_note_age()->set_stamp_us(note.stamp);
+  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
+  command.mutable_note_age()->set_wall_ahead_us(wall_ahead_us);
+  return encode(command);
+}
+
+Payload encode_note_gap(const AgeNote& note) {
+  schema::ShardCommand command;
+  command.mutable_note_age()->set_stamp_us(note.stamp);
+  command.mutable_note_age()->set_confirmed_us(note.confirmed_us);
+  command.mutable_note_age()->set_gap(true);
+  return encode(command);
+}
+
+Payload encode_close_gap(std::int64_t wall_ahead_us) {
+  schema::ShardCommand command;
+  command.mutable_close_gap()->set_wall_ahead_us(wall_ahead_us);
+  return encode(command);
+}
+
+std::uint32_t version_of_shard_command(Bytes payload) {
+  schema::ShardCommand command;
+  CHECK(command.ParseFromArray(payload.data(), static_cast<int>(payload.size())));
+  switch (command.body_case()) {
+    case schema::ShardCommand::kNoteAge:
+    case schema::ShardCommand::kCloseGap:
+      return 1;
+    case schema::ShardCommand::kConsumers:
+      return kConsumersCommandVersion;
+    case schema::ShardCommand::kSeal:
+    case schema::ShardCommand::kTake:
+    case schema::ShardCommand::kForgetProducers:
+    case schema::ShardCommand::kCompared:
+      return net::kMovesCommandVersion;
+    case schema::ShardCommand::kOpen:
+    case schema::ShardCommand::kDrop:
+    case schema::ShardCommand::kTrim:
+    case schema::ShardCommand::BODY_NOT_SET:
+      return 0;
+  }
+  return 0;
+}
+
+std::string shard_key_text(ShardKey key) { return key_text(kShardKeyBytes, key); }
+
+std::string producer_key_text(ShardKey key, ProducerId producer) {
+  std::string text = key_text(kProducerKeyBytes, key);
+  store_be<std::int64_t>(std::as_writable_bytes(std::span(text)), kProducerAt, producer.value());
+  return text;
+}
+
+Result<StateKey> parse_state_key(std::string_view text) {
+  const Bytes raw = std::as_bytes(std::span(text));
+  const bool is_producer = text.size() == kProducerKeyBytes;
+  if ((text.size() != kShardKeyBytes && !is_producer) || text[0] != 's')
+    return fail(Errc::kCorrupt, "a state key has an unknown form");
+  StateKey key{.shard = {.stream = StreamId(load_be<std::uint64_t>(raw, 1)),
+                         .shard = ShardNumber(load_be<std::uint32_t>(raw, kShardAt))},
+               .producer = std::nullopt};
+  if (!is_producer) return key;
+  const auto producer = load_be<std::int64_t>(raw, kProducerAt);
+  // Big-endian bytes sort as numbers only where there is no sign.
+  if (producer < 0) return fail(Errc::kCorrupt, "a state key names a negative producer");
+  key.producer = ProducerId(producer);
+  return key;
+}
+
+std::string encode_shard_record(const Shard& shard) {
+  schema::ShardRecord record;
+  record.set_start(shard.start.value());
+  record.set_next(shard.next.value());
+  record.set_chain_low(shard.chain.low);
+  record.set_chain_high(shard.chain.high);
+  record.set_last_append_us(shard.last_append);
+  record.set_retention_ms(shard.retention_ms);
+  if (!mutant(Mutant::kRetentionNotKept)) record.set_retention_bytes(shard.retention_bytes);
+  const auto evicted = shard.producers.evicted();
+  if (evicted && !mutant(Mutant::kEvictionsNotKept)) {
+    record.set_evicted_producer(evicted->value());
+  }
+  record.set_first(shard.first.value());
+  record.set_after_us(shard.after);
+  record.set_before_first_us(shard.before_first);
+  record.set_event_lead_us(shard.event_lead);
+  if (shard.successor) encode_section(*shard.successor, *record.mutable_successor());
+  return record.SerializeAsString();
+}
+
+Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
+  schema::ShardRecord record;
+  if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return fail(Errc::kCorrupt, "a shard's record cannot be read");
+  }
+  if (record.start() > record.next()) {
+    return fail(Errc::kCorrupt, "a shard's record begins after its end");
+  }
+  if (record.has_evicted_producer() && record.evicted_producer() < 0) {
+    return fail(Errc::kCorrupt, "a shard's record names a negative producer");
+  }
+  shard.start = Offset(record.start());
+  shard.next = Offset(record.next());
+  shard.chain = {.low = record.chain_low(), .high = record.chain_high()};
+  shard.last_append = record.last_append_us();
+  shard.retention_ms = record.retention_ms();
+  shard.retention_bytes = record.retention_bytes();
+  if (record.has_evicted_producer()) {
+    shard.producers.restore_evicted(ProducerId(record.evicted_producer()));
+  }
+  shard.first = Offset(record.first());
+  shard.after = record.after_us();
+  shard.event_lead = record.event_lead_us();
+  shard.before_first = record.before_first_us();
+  if (record.has_successor()) shard.successor = decode_section(record.successor());
+  return {};
+}
+
+void encode_section(const net::Section& section, schema::SectionRecord& record) {
+  record.set_number(section.number);
+  record.set_group(section.group.value());
+  record.set_first(section.first.value());
+  record.set_after_us(section.after);
+  record.set_listed_us(section.listed);
+}
+
+net::Section decode_section(const schema::SectionRecord& record) {
+  return {.number = record.number(),
+          .group = GroupId(record.group()),
+          .first = Offset(record.first()),
+          .after = record.after_us(),
+          .listed = record.listed_us()};
+}
+
+std::string encode_producer_record(const ProducerSession& session) {
+  schema::ProducerRecord record;
+  record.set_epoch(session.epoch);
+  record.set_last_index(session.last_index.value());
+  for (const ProducedBatch& batch : session.batches) {
+    schema::ProducerBatch& out = *record.add_batches();
+    out.set_first_sequence(static_cast<std::uint32_t>(batch.first_sequence));
+    out.set_last_sequence(static_cast<std::uint32_t>(batch.last_sequence));
+    out.set_base_offset(batch.base_offset.value());
+    out.set_append_time_us(batch.append_time);
+    out.set_chain_low(batch.chain.low);
+    out.set_chain_high(batch.chain.high);
+  }
+  return record.SerializeAsString();
+}
+
+Result<ProducerSession> decode_producer_record(std::string_view bytes) {
+  schema::ProducerRecord record;
+  if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return fail(Errc::kCorrupt, "a producer's record cannot be read");
+  }
+  const auto count = static_cast<std::size_t>(record.batches_size());
+  if (count == 0 || count > ProducerSession::kBatchesMax || record.epoch() < 0 ||
+      record.epoch() > std::numeric_limits<std::int16_t>::max()) {
+    return fail(Errc::kCorrupt, "a producer's record is out of bounds");
+  }
+  ProducerSession session;
+  session.epoch = static_cast<std::int16_t>(record.epoch());
+  session.last_index = Index(record.last_index());
+  for (const schema::ProducerBatch& batch : record.batches()) {
+    if (batch.first_sequence() > kSequenceMax || batch.last_sequence() > kSequenceMax) {
+      return fail(Errc::kCorrupt, "a producer's sequence number is out of bounds");
+    }
+    session.batches.push_back({.first_sequence = static_cast<std::int32_t>(batch.first_sequence()),
+                               .last_sequence = static_cast<std::int32_t>(batch.last_sequence()),
+                               .base_offset = Offset(batch.base_offset()),
+                               .append_time = batch.append_time_us(),
+                               .chain = {.low = batch.chain_low(), .high = batch.chain_high()}});
+  }
+  return session;
+}
+
+}  // namespace lignum::server

@@ -1,0 +1,47 @@
+#pragma once
+
+// Encodes and decodes the key-value pairs of ShardState. Values are protobuf messages.
+//
+// Key: 's' stream u64 shard u32; for a producer's session followed by producer i64. All numbers are
+// big-endian, so keys sort like the numbers and a shard comes before its sessions. The decoders
+// return kCorrupt for every invalid input.
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/state/shard/producer_table.h"
+#include "server/state/shard/shard_state.h"
+
+namespace lignum::schema {
+class SectionRecord;
+}  // namespace lignum::schema
+
+namespace lignum::server {
+
+inline constexpr std::size_t kShardKeyBytes = 13;
+
+struct StateKey {
+  ShardKey shard;
+  std::optional<ProducerId> producer;
+};
+
+[[nodiscard]] std::string shard_key_text(ShardKey key);
+[[nodiscard]] std::string producer_key_text(ShardKey key, ProducerId producer);
+[[nodiscard]] Result<StateKey> parse_state_key(std::string_view text);
+
+[[nodiscard]] std::string encode_shard_record(const Shard& shard);
+// Fills everything but the sessions of producers.
+[[nodiscard]] Result<void> decode_shard_record(std::string_view bytes, Shard& shard);
+
+void encode_section(const net::Section& section, schema::SectionRecord& record);
+[[nodiscard]] net::Section decode_section(const schema::SectionRecord& record);
+
+[[nodiscard]] std::string encode_producer_record(const ProducerSession& session);
+[[nodiscard]] Result<ProducerSession> decode_producer_record(std::string_view bytes);
+
+}  // namespace lignum::server

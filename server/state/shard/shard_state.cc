@@ -1,0 +1,401 @@
+#include "server/state/shard/shard_state.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/proto/commands.pb.h"
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/mutant.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/state/shard/append_ages.h"
+#include "server/state/shard/consumer_table.h"
+#include "server/state/shard/producer_table.h"
+#include "server/state/shard/shard_records.h"
+#include "storage/format/checksums.h"
+#include "storage/format/event_time_lead.h"
+#include "storage/format/record_batch.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::server {
+
+namespace {
+
+// They sort before the shards.
+constexpr std::string_view kAgesKey = "ages";
+constexpr std::string_view kComparedKey = "compared";
+
+template <class Body>
+ShardKey key_of(const Body& body) {
+  return {.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
+}
+
+}  // namespace
+
+std::optional<ShardKey> shard_of_command(Bytes payload) {
+  schema::ShardCommand command;
+  if (!command.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
+    return std::nullopt;
+  }
+  if (command.has_trim()) return key_of(command.trim());
+  if (command.has_drop()) return key_of(command.drop());
+  if (command.has_seal()) return key_of(command.seal());
+  if (command.has_take()) return key_of(command.take().open());
+  return std::nullopt;
+}
+
+Result<void> ShardState::apply(const Entry& entry) {
+  switch (entry.header.kind) {
+    case EntryKind::kBatch:
+      return apply_batch(entry);
+    case EntryKind::kCommand:
+      return apply_command(entry);
+    case EntryKind::kNoOp:
+    case EntryKind::kMembership:
+      return {};
+  }
+  return fail(Errc::kCorrupt,
+              fmt::format("entry {} is of unknown kind {}", entry.header.index.value(),
+                          static_cast<unsigned>(entry.header.kind)));
+}
+
+Result<void> ShardState::apply_batch(const Entry& entry) {
+  const EntryHeader& header = entry.header;
+  const auto found = shards_.find(header.shard);
+  if (found == shards_.end()) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} is a batch of shard {}/{}, which is not open",
+                                            header.index.value(), header.shard.stream.value(),
+                                            header.shard.shard.value()));
+  }
+  Shard& shard = found->second;
+  if (shard.successor && !mutant(Mutant::kSealedShardAdmits)) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} is a batch of shard {}/{}, which is sealed",
+                                            header.index.value(), header.shard.stream.value(),
+                                            header.shard.shard.value()));
+  }
+  if (header.base_offset != shard.next || header.record_count == 0) {
+    return fail(
+        Errc::kCorrupt,
+        fmt::format("entry {} holds {} records from offset {} of shard {}/{}, whose next "
+                    "offset is {}",
+                    header.index.value(), header.record_count, header.base_offset.value(),
+                    header.shard.stream.value(), header.shard.shard.value(), shard.next.value()));
+  }
+  const auto parsed = parse_batch_header(entry.payload.bytes());
+  if (!parsed || parsed->base_offset != static_cast<std::int64_t>(header.base_offset.value()) ||
+      parsed->record_count != static_cast<std::int64_t>(header.record_count)) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} does not hold the batch its header describes",
+                                            header.index.value()));
+  }
+  shard.chain = shard_chain(
+      shard.chain,
+      {.base = header.base_offset, .count = header.record_count, .append_time = header.append_time},
+      entry.payload.bytes());
+  shard.next = shard.next + header.record_count;
+  shard.last_append = header.append_time;
+  shard.event_lead =
+      std::max(shard.event_lead, event_lead(header.event_time_max, header.append_time));
+  newest_batch_ = header.append_time;
+  changed_shards_.insert(header.shard);
+  const auto producer = parsed->producer();
+  if (!producer) return {};
+  const auto evicted = shard.producers.record(
+      *producer,
+      {.first_sequence = producer->base_sequence,
+       .last_sequence = sequence_after(producer->base_sequence, header.record_count - 1),
+       .base_offset = header.base_offset,
+       .append_time = header.append_time,
+       .chain = shard.chain},
+      header.index);
+  changed_producers_.emplace(header.shard, producer->id);
+  if (evicted) changed_producers_.emplace(header.shard, *evicted);
+  return {};
+}
+
+Result<void> ShardState::apply_command(const Entry& entry) {
+  schema::ShardCommand command;
+  const Bytes bytes = entry.payload.bytes();
+  if (!command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return fail(Errc::kCorrupt,
+                fmt::format("entry {} is not a shard command", entry.header.index.value()));
+  }
+  switch (command.body_case()) {
+    case schema::ShardCommand::kOpen:
+      open(command);
+      return {};
+    case schema::ShardCommand::kDrop:
+      drop(key_of(command.drop()));
+      return {};
+    case schema::ShardCommand::kTrim: {
+      const auto found = shards_.find(key_of(command.trim()));
+      if (found == shards_.end()) return {};
+      Shard& shard = found->second;
+      const Offset kept = mutant(Mutant::kTrimGoesBack) ? Offset() : shard.start;
+      shard.start = std::max(kept, std::min(Offset(command.trim().start()), shard.next));
+      changed_shards_.insert(found->first);
+      return {};
+    }
+    case schema::ShardCommand::kNoteAge:
+      note_age(command.note_age());
+      return {};
+    case schema::ShardCommand::kCloseGap:
+      ages_.close_gap(command.close_gap().wall_ahead_us());
+      ages_changed_ = true;
+      return {};
+    case schema::ShardCommand::kConsumers:
+      return apply_consumers(command.consumers(), entry.header);
+    case schema::ShardCommand::kSeal:
+      seal(command.seal(), entry.header.append_time);
+      return {};
+    case schema::ShardCommand::kTake:
+      return take(command.take());
+    case schema::ShardCommand::kForgetProducers:
+      forget_producers(key_of(command.forget_producers()));
+      return {};
+    case schema::ShardCommand::kCompared:
+      compared_ = command.compared();
+      compared_changed_ = true;
+      return {};
+    case schema::ShardCommand::BODY_NOT_SET:
+      break;
+  }
+  return fail(Errc::kCorrupt, fmt::format("entry {} is a shard command of an unknown kind",
+                                          entry.header.index.value()));
+}
+
+Result<void> ShardState::apply_consumers(const schema::ConsumerCommand& command,
+                                         const EntryHeader& header) {
+  if (command.name().empty() || command.body_case() == schema::ConsumerCommand::BODY_NOT_SET) {
+    return fail(Errc::kCorrupt, fmt::format("entry {} is an unknown command for a consumer group",
+                                            header.index.value()));
+  }
+  if (!shards_.contains(key_of(command))) return {};
+  consumers_.apply(command, header.append_time);
+  newest_batch_ = header.append_time;
+  return {};
+}
+
+void ShardState::note_age(const schema::NoteAge& body) {
+  const AgeNote note{.stamp = body.stamp_us(), .confirmed_us = body.confirmed_us()};
+  if (body.gap()) {
+    ages_.add_gap(note);
+  } else {
+    ages_.add(note);
+    if (body.has_wall_ahead_us()) ages_.see_wall(body.wall_ahead_us());
+  }
+  ages_changed_ = true;
+}
+
+void ShardState::open(const schema::ShardCommand& command) {
+  const schema::OpenShard& body = command.open();
+  const auto [at, fresh] = shards_.try_emplace(key_of(body));
+  Shard& shard = at->second;
+  if (fresh) {
+    shard.producers = ProducerTable(sessions_max_);
+    shard.start = shard.next = Offset(body.start());
+    shard.chain = {.low = body.chain_low(), .high = body.chain_high()};
+  }
+  shard.retention_ms = body.retention_ms();
+  shard.retention_bytes = body.retention_bytes();
+  changed_shards_.insert(at->first);
+}
+
+void ShardState::drop(ShardKey key) {
+  const auto found = shards_.find(key);
+  if (found == shards_.end()) return;
+  note_changed(key, found->second);
+  consumers_.drop(key);
+  shards_.erase(found);
+}
+
+void ShardState::note_changed(ShardKey key, const Shard& shard) {
+  for (const auto& [producer, session] : shard.producers.sessions()) {
+    changed_producers_.emplace(key, producer);
+  }
+  changed_shards_.insert(key);
+}
+
+void ShardState::seal(const schema::SealShard& body, TimeUs now) {
+  const auto found = shards_.find(key_of(body));
+  if (found == shards_.end() || found->second.successor) return;
+  found->second.successor = body.has_known()
+                                ? decode_section(body.known())
+                                : net::Section{.number = net::section_of(found->first) + 1,
+                                               .group = GroupId(body.group()),
+                                               .first = found->second.next,
+                                               .after = now};
+  changed_shards_.insert(found->first);
+}
+
+Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
+  const schema::OpenShard& open = body.open();
+  Shard shard{.start = Offset(open.start()),
+              .next = Offset(open.start()),
+              .chain = {.low = open.chain_low(), .high = open.chain_high()},
+              .last_append = body.last_append_us(),
+              .retention_ms = open.retention_ms(),
+              .retention_bytes = open.retention_bytes(),
+              .producers = ProducerTable(sessions_max_),
+              .first = Offset(open.start()),
+              .after = body.after_us(),
+              .before_first = body.last_append_us(),
+              .event_lead = body.event_lead_us()};
+  const auto wrong = [] { return fail(Errc::kCorrupt, "a shard comes with a wrong producer"); };
+  if (body.evicted_producer() < 0) return wrong();
+  if (body.has_evicted_producer()) {
+    shard.producers.restore_evicted(ProducerId(body.evicted_producer()));
+  }
+  for (const schema::TakenProducer& producer : body.producers()) {
+    TRY_ASSIGN(session, decode_producer_record(producer.record()));
+    if (producer.id() < 0 || session.batches.back().base_offset >= shard.next) return wrong();
+    TRY(shard.producers.restore(ProducerId(producer.id()), std::move(session)));
+  }
+  return shard;
+}
+
+Result<std::pair<ShardKey, TimeUs>> ShardState::check_take(Bytes payload) const {
+  schema::ShardCommand command;
+  const bool parsed = command.ParseFromArray(payload.data(), static_cast<int>(payload.size()));
+  const ShardKey key = key_of(command.take().open());
+  if (!parsed || net::section_of(key) == 0 || !taken(command.take())) {
+    return fail(Errc::kInvalidArgument, "the payload does not open a section of a shard");
+  }
+  return std::pair(key, command.take().after_us());
+}
+
+Result<void> ShardState::take(const schema::TakeShard& body) {
+  const ShardKey key = key_of(body.open());
+  // A group keeps even its empty sections, so a late message cannot open one again.
+  if (shards_.contains(key) && !mutant(Mutant::kSectionTakenTwice)) return {};
+  TRY_ASSIGN(shard, taken(body));
+  if (shard.last_append != 0)
+    newest_batch_ = std::max(newest_batch_.value_or(0), shard.last_append);
+  note_changed(key, shard);
+  shards_.insert_or_assign(key, std::move(shard));
+  return {};
+}
+
+void ShardState::forget_producers(ShardKey key) {
+  const auto found = shards_.find(key);
+  if (found == shards_.end()) return;
+  note_changed(key, found->second);
+  found->second.producers.evict_all();
+}
+
+const Shard* ShardState::find(ShardKey key) const {
+  const auto found = shards_.find(key);
+  return found == shards_.end() ? nullptr : &found->second;
+}
+
+std::vector<storage::StateWrite> ShardState::take_changes() {
+  std::vector<storage::StateWrite> writes;
+  writes.reserve(changed_shards_.size() + changed_producers_.size());
+  if (std::exchange(ages_changed_, false)) {
+    writes.push_back({.key = std::string(kAgesKey), .value = ages_.encode()});
+  }
+  if (std::exchange(compared_changed_, false)) {
+    writes.push_back(
+        {.key = std::string(kComparedKey),
+         .value = compared_ == 0 ? std::nullopt : std::optional(std::to_string(compared_))});
+  }
+  for (const ShardKey& key : std::exchange(changed_shards_, {})) {
+    const Shard* shard = find(key);
+    writes.push_back(
+        {.key = shard_key_text(key),
+         .value = shard == nullptr ? std::nullopt : std::optional(encode_shard_record(*shard))});
+  }
+  for (const auto& [key, producer] : std::exchange(changed_producers_, {})) {
+    if (mutant(Mutant::kSessionsNotCheckpointed)) continue;
+    const Shard* shard = find(key);
+    const ProducerSession* session = shard == nullptr ? nullptr : shard->producers.find(producer);
+    writes.push_back({.key = producer_key_text(key, producer),
+                      .value = session == nullptr
+                                   ? std::nullopt
+                                   : std::optional(encode_producer_record(*session))});
+  }
+  consumers_.take_changes(writes);
+  return writes;
+}
+
+void ShardState::for_each(
+    const std::function<void(std::string_view, std::string_view)>& visit) const {
+  if (ages_ != AppendAges()) visit(kAgesKey, ages_.encode());
+  if (compared_ != 0) visit(kComparedKey, std::to_string(compared_));
+  for (const auto& [key, shard] : shards_) {
+    visit(shard_key_text(key), encode_shard_record(shard));
+    if (mutant(Mutant::kSessionsNotInImage)) continue;
+    for (const auto& [producer, session] : shard.producers.sessions()) {
+      visit(producer_key_text(key, producer), encode_producer_record(session));
+    }
+  }
+  consumers_.for_each(visit);
+}
+
+Result<void> ShardState::restore_consumers(ShardKey home, std::string_view key,
+                                           std::string_view value) {
+  if (!shards_.contains(home)) {
+    return fail(Errc::kCorrupt, "the record of a consumer group stands without its shard's");
+  }
+  TRY_ASSIGN(added, consumers_.restore(key, value));
+  newest_batch_ = std::max(newest_batch_.value_or(0), added->second.active);
+  return {};
+}
+
+Result<void> ShardState::restore(std::string_view key, std::string_view value) {
+  if (key == kAgesKey) {
+    TRY_ASSIGN(ages, AppendAges::decode(value));
+    ages_ = std::move(ages);
+    return {};
+  }
+  if (key == kComparedKey) {
+    std::from_chars(value.data(), value.data() + value.size(), compared_);
+    if (compared_ != 0 && std::to_string(compared_) == value) return {};
+    return fail(Errc::kCorrupt, "the number of a recovery cannot be read");
+  }
+  if (const auto home = ConsumerTable::home_of(key)) return restore_consumers(*home, key, value);
+  TRY_ASSIGN(parsed, parse_state_key(key));
+  const auto found = shards_.find(parsed.shard);
+  if (!parsed.producer) {
+    if (found != shards_.end()) return fail(Errc::kCorrupt, "a shard's record is there twice");
+    Shard shard;
+    shard.producers = ProducerTable(sessions_max_);
+    TRY(decode_shard_record(value, shard));
+    if (shard.last_append != 0) {
+      newest_batch_ = std::max(newest_batch_.value_or(shard.last_append), shard.last_append);
+    }
+    shards_.emplace(parsed.shard, std::move(shard));
+    return {};
+  }
+  if (found == shards_.end()) {
+    return fail(Errc::kCorrupt, "a producer's record stands without its shard's");
+  }
+  TRY_ASSIGN(session, decode_producer_record(value));
+  return found->second.producers.restore(*parsed.producer, std::move(session));
+}
+
+void ShardState::reset() {
+  shards_.clear();
+  consumers_ = {};
+  ages_ = {};
+  ages_changed_ = false;
+  compared_ = 0;
+  compared_changed_ = false;
+  newest_batch_.reset();
+  changed_shards_.clear();
+  changed_producers_.clear();
+}
+
+}  // namespace lignum::server

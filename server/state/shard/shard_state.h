@@ -1,0 +1,157 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "net/routing/sections.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/base/state_machine.h"
+#include "server/state/shard/append_ages.h"
+#include "server/state/shard/consumer_table.h"
+#include "server/state/shard/producer_table.h"
+#include "storage/node/state_store.h"
+
+namespace lignum::schema {
+class NoteAge;
+class SealShard;
+class ShardCommand;
+class TakeShard;
+}  // namespace lignum::schema
+
+namespace lignum::server {
+
+// The arguments of OpenShard.
+struct ShardSettings {
+  ShardKey key;
+  Offset start;
+  Hash128 chain;
+  std::int64_t retention_ms = -1;     // -1: for ever
+  std::int64_t retention_bytes = -1;  // -1: unlimited; of the whole stream
+  // Only for a later section; as in net::Section.
+  TimeUs after = 0;
+};
+
+// The applied state of one shard, or of one section of a shard that has moved.
+struct Shard {
+  Offset start;  // first offset kept
+  Offset next;   // watermark
+  Hash128 chain;
+  TimeUs last_append = 0;
+  std::int64_t retention_ms = -1;
+  std::int64_t retention_bytes = -1;
+  ProducerTable producers;
+  // As in net::Section.
+  Offset first{};
+  TimeUs after = 0;
+  // Append time of the record before `first`; 0 if there is none, or it is unknown.
+  TimeUs before_first = 0;
+  // The largest event_lead() of any batch so far, also in older sections.
+  TimeUs event_lead = 0;
+  // Set once it is sealed. It begins at `next`, unless a recovery has lost the records between.
+  std::optional<net::Section> successor{};
+  friend bool operator==(const Shard&, const Shard&) = default;
+};
+
+// Payloads of kCommand entries.
+[[nodiscard]] Payload encode_open_shard(const ShardSettings& settings);
+[[nodiscard]] Payload encode_drop_shard(ShardKey shard);
+[[nodiscard]] Payload encode_trim_shard(ShardKey shard, Offset start);
+[[nodiscard]] Payload encode_seal_shard(ShardKey shard, GroupId to);
+[[nodiscard]] Payload encode_seal_shard(ShardKey shard, const net::Section& known_successor);
+// Opens `shard` where `before` ends, with its retention and its producers. `after` is the append
+// time of the seal. At most 3 MB.
+[[nodiscard]] Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after);
+[[nodiscard]] Payload encode_forget_producers(ShardKey shard);
+[[nodiscard]] Payload encode_compared(std::uint64_t recovery);
+// See AppendAges: add() and see_wall(), add_gap(), close_gap().
+[[nodiscard]] Payload encode_note_age(const AgeNote& note, std::int64_t wall_ahead_us);
+[[nodiscard]] Payload encode_note_gap(const AgeNote& note);
+[[nodiscard]] Payload encode_close_gap(std::int64_t wall_ahead_us);
+// The lowest command version (net::kCommandVersion) of a replica that understands the command.
+[[nodiscard]] std::uint32_t version_of_shard_command(Bytes payload);
+// Returns the shard that this payload trims, drops, seals or takes. Empty for other commands.
+[[nodiscard]] std::optional<ShardKey> shard_of_command(Bytes payload);
+
+// The state machine of a data group: the applied state of its shards.
+//
+// Owned by a DataGroup; called on its lane. A shard exists from its OpenShard entry to its
+// DropShard entry in this group's log, whatever the routing table says (rule G2). Applying a batch
+// does not parse its records; it only advances the shard's next offset by the record count. If a
+// batch does not start at the shard's next offset, apply() fails with kCorrupt and the replica
+// halts (rule A1).
+//
+// Pairs (server/base/state_machine.h): "ages" -> AgeRecord, "compared" -> decimal number, "s"
+// stream shard -> ShardRecord, "s" stream shard producer -> ProducerRecord (shard_records.h), and
+// those of consumer_table.h.
+class ShardState final : public StateMachine {
+ public:
+  // Limit for the shards of one group. Further OpenShard commands are refused before they are
+  // proposed.
+  static constexpr std::size_t kShardsMax = 100'000;
+
+  // `sessions_max` as in ProducerTable.
+  explicit ShardState(std::size_t sessions_max = ProducerTable::kSessionsMax)
+      : sessions_max_(sessions_max) {}
+
+  Result<void> apply(const Entry& entry) override;
+  [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;
+  void for_each(const std::function<void(std::string_view key, std::string_view value)>& visit)
+      const override;
+  Result<void> restore(std::string_view key, std::string_view value) override;
+  void reset() override;
+
+  // Returns null if the shard is not open. The pointer is valid until the next apply().
+  [[nodiscard]] const Shard* find(ShardKey key) const;
+  [[nodiscard]] const std::map<ShardKey, Shard>& shards() const { return shards_; }
+  [[nodiscard]] const AppendAges& ages() const { return ages_; }
+  [[nodiscard]] const ConsumerTable& consumers() const { return consumers_; }
+  // The last recovery from a lost quorum after which the group has compared its sections with the
+  // catalogue.
+  [[nodiscard]] std::uint64_t compared() const { return compared_; }
+  // Checks a TakeShard from another node. Returns the section that it opens, and the time after
+  // which its entry must be stamped. kInvalidArgument if apply() would fail.
+  [[nodiscard]] Result<std::pair<ShardKey, TimeUs>> check_take(Bytes payload) const;
+  // Append time of the newest applied batch of all shards, or of a later change of a consumer
+  // group: these age, too. Empty if there was none.
+  [[nodiscard]] std::optional<TimeUs> newest_batch() const { return newest_batch_; }
+
+ private:
+  Result<void> apply_batch(const Entry& entry);
+  Result<void> apply_command(const Entry& entry);
+  Result<void> apply_consumers(const schema::ConsumerCommand& command, const EntryHeader& header);
+  Result<void> restore_consumers(ShardKey home, std::string_view key, std::string_view value);
+  void note_age(const schema::NoteAge& body);
+  void open(const schema::ShardCommand& command);
+  void drop(ShardKey key);
+  void seal(const schema::SealShard& body, TimeUs now);
+  [[nodiscard]] Result<Shard> taken(const schema::TakeShard& body) const;
+  Result<void> take(const schema::TakeShard& body);
+  void forget_producers(ShardKey key);
+  // Its pair and those of its producers.
+  void note_changed(ShardKey key, const Shard& shard);
+
+  const std::size_t sessions_max_;
+  std::map<ShardKey, Shard> shards_;
+  ConsumerTable consumers_;
+  AppendAges ages_;
+  bool ages_changed_ = false;
+  std::uint64_t compared_ = 0;
+  bool compared_changed_ = false;
+  std::optional<TimeUs> newest_batch_;
+  // Pairs changed since take_changes(); dropped ones are absent from shards_.
+  std::set<ShardKey> changed_shards_;
+  std::set<std::pair<ShardKey, ProducerId>> changed_producers_;
+};
+
+}  // namespace lignum::server

@@ -1,0 +1,44 @@
+#pragma once
+
+// A decoded record with its position in a stream, as readers and queries see it. Installed with the
+// client library.
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+
+namespace lignum {
+
+// A field of a record. It does not own the name or the value.
+struct FieldView {
+  std::string_view name;
+  std::string_view value;
+  bool null_value = false;
+};
+
+// A record that was read. The views are valid until the next call of Tail::next.
+struct ReadRecord {
+  std::string_view stream;
+  StreamId stream_id;
+  ShardNumber shard;
+  Offset offset;
+  TimeUs append_time = 0;
+  TimeMs event_time = 0;
+  std::optional<Bytes> key;
+  Bytes value;
+  std::optional<Level> level;
+  // Without the level.
+  std::span<const FieldView> fields;
+  // Nanoseconds after event_time, below 1,000,000. Only records that were pushed to the Loki or
+  // OpenTelemetry endpoint have them.
+  std::optional<std::uint32_t> event_nanos = std::nullopt;
+  // As in Record.
+  bool null_value = false;
+};
+
+}  // namespace lignum

@@ -1,0 +1,66 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "storage/format/level.h"
+#include "storage/format/read_record.h"
+#include "storage/format/record.h"
+
+namespace lignum {
+
+// The place in a file that `logctl follow` notes for itself. Nobody looks for it: it is neither
+// shown nor searched for words.
+inline constexpr std::string_view kPositionField = "file_position";
+
+// The header that stores ReadRecord::event_nanos in decimal digits.
+inline constexpr std::string_view kNanosHeader = "__ns";
+
+// Returns the nanoseconds if this is a valid kNanosHeader.
+[[nodiscard]] inline std::optional<std::uint32_t> nanos_in(const HeaderView& header) {
+  constexpr std::size_t kDigitsMax = 6;
+  if (header.key != kNanosHeader) return std::nullopt;
+  const Bytes digits = header.value.value_or(Bytes());
+  if (digits.empty() || digits.size() > kDigitsMax) return std::nullopt;
+  std::uint32_t nanos = 0;
+  for (const std::byte digit : digits) {
+    if (digit < std::byte{'0'} || digit > std::byte{'9'}) return std::nullopt;
+    nanos = nanos * 10 + (std::to_integer<std::uint32_t>(digit) - '0');
+  }
+  return nanos;
+}
+
+// Returns the value for ReadRecord::event_nanos.
+[[nodiscard]] inline std::optional<std::uint32_t> event_nanos_of(const RecordView& record) {
+  for (const HeaderView& header : record.headers) {
+    if (const auto nanos = nanos_in(header)) return nanos;
+  }
+  return std::nullopt;
+}
+
+// Sets `fields` to the fields of a record, without the level and the nanoseconds. A
+// header "level" that is not the record's level becomes the field "level_", as in
+// all other input.
+inline void list_fields(const RecordView& record, std::vector<FieldView>& fields) {
+  fields.clear();
+  bool has_level = false;
+  for (const HeaderView& header : record.headers) {
+    if (!has_level && header.level()) {
+      has_level = true;
+      continue;
+    }
+    if (nanos_in(header)) continue;
+    const Bytes value = header.value.value_or(Bytes());
+    // NOLINTNEXTLINE(bugprone-casting-through-void): bytes are read as the text they hold.
+    const auto* text = static_cast<const char*>(static_cast<const void*>(value.data()));
+    fields.push_back({.name = header.key == kLevelHeader ? "level_" : header.key,
+                      .value = std::string_view(text, value.size()),
+                      .null_value = !header.value});
+  }
+}
+
+}  // namespace lignum

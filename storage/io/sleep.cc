@@ -1,0 +1,24 @@
+#include "storage/io/sleep.h"
+
+#include <sys/poll.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+
+namespace lignum {
+
+void pause_for(std::chrono::milliseconds duration) {
+  ::poll(nullptr, 0, static_cast<int>(duration.count()));
+}
+
+void pause_unless(const std::atomic<bool>& stop, std::chrono::microseconds duration) {
+  using namespace std::chrono;
+  constexpr milliseconds kStep{100};
+  const auto end = steady_clock::now() + duration;
+  for (auto now = steady_clock::now(); now < end && !stop; now = steady_clock::now()) {
+    pause_for(std::min(kStep, ceil<milliseconds>(end - now)));
+  }
+}
+
+}  // namespace lignum

@@ -1,0 +1,392 @@
+#include "storage/log/compressed_file.h"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/checksums.h"
+#include "storage/format/compression.h"
+#include "storage/format/record_codec.h"
+#include "storage/io/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+namespace {
+
+constexpr std::uint32_t kPackedMagic = 0x4B434150;  // "PACK"
+constexpr std::uint32_t kPackedVersion = 1;
+// Magic u32, version u32, size of the segment u64, CRC of the table u32, CRC of all that u32.
+constexpr std::size_t kHeadBytes = 24;
+// Size u32, CRC u32.
+constexpr std::size_t kRowBytes = 8;
+constexpr std::size_t kWindowParts = 1 + PackedFile::kWindowPieces;
+// Positions in a footer have 32 bits.
+constexpr std::uint64_t kPackedSegmentMax = std::uint64_t{1} << 32;
+
+std::size_t table_bytes(std::uint64_t segment_bytes) {
+  const std::uint64_t windows =
+      (segment_bytes + PackedFile::kWindowBytes - 1) / PackedFile::kWindowBytes;
+  return windows * kWindowParts * kRowBytes;
+}
+
+// The first copy of the table has its blocks to itself.
+std::uint64_t first_part_at(std::uint64_t segment_bytes) {
+  return round_up_to_block(kHeadBytes + table_bytes(segment_bytes));
+}
+
+Result<void> read_whole(const File& file, std::uint64_t position, std::span<std::byte> out) {
+  TRY_ASSIGN(count, file.read_at(position, out));
+  if (count == out.size()) return {};
+  return fail(Errc::kCorrupt, "the segment became shorter while it was packed");
+}
+
+// The bytes of a segment from `position` to the next stretch belong to one shard, known by its
+// rank.
+struct Stretch {
+  std::uint64_t position = 0;
+  std::uint32_t rank = 0;
+};
+
+std::vector<Stretch> stretches_of(const SegmentIndex& index) {
+  std::vector<Stretch> all{Stretch()};
+  std::uint32_t rank = 0;
+  for (const auto& [shard, batches] : index.shards()) {
+    for (const ShardEntry& batch : batches) {
+      all.push_back({.position = batch.position, .rank = rank});
+    }
+    ++rank;
+  }
+  std::ranges::sort(all, {}, &Stretch::position);
+  const auto repeated = std::ranges::unique(all, {}, &Stretch::rank);
+  all.erase(repeated.begin(), repeated.end());
+  return all;
+}
+
+// Returns the map of the window at `begin`: rank and length of each run. Empty if the runs are so
+// long that sorting them gains nothing.
+std::vector<std::byte> map_of(std::span<const Stretch> stretches, std::uint64_t begin,
+                              std::size_t bytes) {
+  auto at = std::prev(std::ranges::upper_bound(stretches, begin, {}, &Stretch::position));
+  const auto end = std::ranges::lower_bound(stretches, begin + bytes, {}, &Stretch::position);
+  std::vector<std::byte> map;
+  if (end - at <= std::ptrdiff_t{PackedFile::kWindowPieces}) return map;
+  for (; at != end; ++at) {
+    const std::uint64_t to = std::next(at) == end ? begin + bytes : std::next(at)->position;
+    append_varint(map, at->rank);
+    append_varint(map, static_cast<std::int64_t>(to - std::max(begin, at->position)));
+  }
+  return map;
+}
+
+// Writes the parts one after the other, and then both copies of their table.
+class PartWriter {
+ public:
+  PartWriter(File& file, std::uint64_t segment_bytes)
+      : file_(file), segment_bytes_(segment_bytes), position_(first_part_at(segment_bytes)) {}
+
+  Result<void> add(Bytes part) {
+    std::vector<std::byte> stored;
+    if (!part.empty()) {
+      TRY_ASSIGN(packed, compress_quickly(part));
+      stored = std::move(packed);
+    }
+    table_.resize(table_.size() + kRowBytes);
+    const std::span<std::byte> row = std::span(table_).last(kRowBytes);
+    store_le<std::uint32_t>(row, 0, static_cast<std::uint32_t>(stored.size()));
+    store_le<std::uint32_t>(row, 4, crc32c(stored));
+    unwritten_.insert(unwritten_.end(), stored.begin(), stored.end());
+    return {};
+  }
+
+  Result<void> write() {
+    TRY(file_.write_at(position_, unwritten_));
+    position_ += unwritten_.size();
+    unwritten_.clear();
+    return {};
+  }
+
+  Result<void> finish() {
+    std::array<std::byte, kHeadBytes> head{};
+    store_le<std::uint32_t>(head, 0, kPackedMagic);
+    store_le<std::uint32_t>(head, 4, kPackedVersion);
+    store_le<std::uint64_t>(head, 8, segment_bytes_);
+    store_le<std::uint32_t>(head, 16, crc32c(table_));
+    store_le<std::uint32_t>(head, 20, crc32c(Bytes(head).first(20)));
+    unwritten_ = table_;
+    unwritten_.insert(unwritten_.end(), head.begin(), head.end());
+    TRY(write());
+    table_.insert(table_.begin(), head.begin(), head.end());
+    table_.resize(first_part_at(segment_bytes_));
+    return file_.write_at(0, table_);
+  }
+
+ private:
+  File& file_;
+  const std::uint64_t segment_bytes_;
+  std::uint64_t position_;
+  std::vector<std::byte> table_;
+  std::vector<std::byte> unwritten_;
+};
+
+}  // namespace
+
+// ---------------------------------------------------------------- packing
+
+Result<std::uint64_t> PackedFile::estimate(const File& from) {
+  constexpr std::uint64_t kSamplesMax = 32;
+  TRY_ASSIGN(size, from.size());
+  const std::uint64_t stride = (size / kPieceBytes / kSamplesMax + 1) * kPieceBytes;
+  std::vector<std::byte> piece;
+  std::uint64_t sampled = 1;
+  std::uint64_t stored = 0;
+  for (std::uint64_t at = 0; at < size; at += stride) {
+    piece.resize(std::min<std::uint64_t>(kPieceBytes, size - at));
+    TRY(read_whole(from, at, piece));
+    TRY_ASSIGN(packed, compress_quickly(piece));
+    sampled += piece.size();
+    stored += packed.size();
+  }
+  return first_part_at(size) + size * stored / sampled + table_bytes(size) + kHeadBytes;
+}
+
+Result<void> PackedFile::pack(const File& from, const SegmentIndex& index, File& to,
+                              const std::function<Result<void>()>& go_on) {
+  TRY_ASSIGN(size, from.size());
+  const std::vector<Stretch> stretches = stretches_of(index);
+  PartWriter out(to, size);
+  std::vector<std::byte> window;
+  std::vector<std::byte> sorted;
+  for (std::uint64_t at = 0; at < size; at += kWindowBytes) {
+    TRY(go_on());
+    window.resize(std::min<std::uint64_t>(kWindowBytes, size - at));
+    sorted.resize(window.size());
+    TRY(read_whole(from, at, window));
+    const std::vector<std::byte> map = map_of(stretches, at, window.size());
+    std::size_t begin = 0;
+    for (const Run& run : runs_of(map, window.size())) {
+      const Bytes bytes = Bytes(window).subspan(begin, run.end - begin);
+      std::ranges::copy(bytes, std::span(sorted).subspan(run.sorted_end - bytes.size()).begin());
+      begin = run.end;
+    }
+    TRY(out.add(map));
+    Bytes rest = sorted;
+    for (std::size_t piece = 0; piece < kWindowPieces; ++piece) {
+      const std::size_t bytes = std::min(kPieceBytes, rest.size());
+      TRY(out.add(rest.first(bytes)));
+      rest = rest.subspan(bytes);
+    }
+    TRY(out.write());
+  }
+  return out.finish();
+}
+
+// ---------------------------------------------------------------- opening
+
+PackedFile::PackedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table)
+    : file_(std::move(file)), stored_bytes_(stored_bytes), table_(std::move(table)) {}
+
+Result<void> PackedFile::refuse() {
+  return fail(Errc::kUnsupported, "a packed segment cannot be changed");
+}
+
+Result<std::optional<PackedFile::Table>> PackedFile::read_table(const File& file, Copy copy) {
+  TRY_ASSIGN(size, file.size());
+  if (size < kHeadBytes) return std::nullopt;
+  std::array<std::byte, kHeadBytes> head{};
+  TRY(file.read_at(copy == Copy::kFront ? 0 : size - kHeadBytes, head));
+  Table table{.segment_bytes = load_le<std::uint64_t>(head, 8), .parts = {}};
+  if (load_le<std::uint32_t>(head) != kPackedMagic ||
+      load_le<std::uint32_t>(head, 4) != kPackedVersion ||
+      load_le<std::uint32_t>(head, 20) != crc32c(Bytes(head).first(20)) ||
+      table.segment_bytes > kPackedSegmentMax ||
+      table_bytes(table.segment_bytes) > size - kHeadBytes) {
+    return std::nullopt;
+  }
+  std::vector<std::byte> rows(table_bytes(table.segment_bytes));
+  TRY(file.read_at(copy == Copy::kFront ? kHeadBytes : size - kHeadBytes - rows.size(), rows));
+  if (load_le<std::uint32_t>(head, 16) != crc32c(rows)) return std::nullopt;
+  table.parts.reserve(rows.size() / kRowBytes);
+  std::uint64_t position = first_part_at(table.segment_bytes);
+  for (std::size_t at = 0; at < rows.size(); at += kRowBytes) {
+    const auto bytes = load_le<std::uint32_t>(rows, at);
+    if (bytes > kWindowBytes) return std::nullopt;
+    table.parts.push_back(
+        {.position = position, .bytes = bytes, .checksum = load_le<std::uint32_t>(rows, at + 4)});
+    position += bytes;
+  }
+  return table;
+}
+
+Result<std::unique_ptr<File>> PackedFile::unpack(std::unique_ptr<File> file) {
+  std::array<std::byte, sizeof kSegmentMagic> magic{};
+  if (file->read_at(0, magic) && load_le<std::uint32_t>(magic) == kSegmentMagic) return file;
+  // One copy that cannot be read must not hide the other.
+  std::optional<Table> table = read_table(*file, Copy::kFront).value_or(std::nullopt);
+  if (!table) {
+    TRY_ASSIGN(back, read_table(*file, Copy::kBack));
+    table = std::move(back);
+  }
+  if (!table) return file;
+  TRY_ASSIGN(size, file->size());
+  return std::unique_ptr<File>(new PackedFile(std::move(file), size, std::move(*table)));
+}
+
+Result<std::unique_ptr<File>> open_segment(Directory& directory, std::string_view name) {
+  TRY_ASSIGN(file, directory.open(name, OpenMode::kRead));
+  return PackedFile::unpack(std::move(file));
+}
+
+// ---------------------------------------------------------------- reading
+
+std::vector<PackedFile::Run> PackedFile::runs_of(Bytes map, std::size_t window_bytes) {
+  const auto whole = static_cast<std::uint32_t>(window_bytes);
+  if (map.empty()) return {{.end = whole, .sorted_end = whole}};
+  // No segment has more shards.
+  constexpr std::int64_t kRanksMax = std::int64_t{1} << 22;
+  // First the bytes of each rank; then where the next run of each goes.
+  std::vector<std::uint32_t> places;
+  std::uint64_t sum = 0;
+  for (RecordCursor in(map); !in.at_end();) {
+    const std::int64_t rank = in.varint();
+    const std::int64_t bytes = in.varint();
+    if (in.broken() || rank < 0 || rank > kRanksMax || bytes <= 0 || bytes > whole) return {};
+    places.resize(std::max(places.size(), static_cast<std::size_t>(rank) + 1));
+    places[static_cast<std::size_t>(rank)] += static_cast<std::uint32_t>(bytes);
+    sum += static_cast<std::uint64_t>(bytes);
+  }
+  if (sum != whole) return {};
+  std::uint32_t next = 0;
+  for (std::uint32_t& place : places) next += std::exchange(place, next);
+  std::vector<Run> runs;
+  std::uint32_t end = 0;
+  for (RecordCursor in(map); !in.at_end();) {
+    std::uint32_t& place = places[static_cast<std::size_t>(in.varint())];
+    const auto bytes = static_cast<std::uint32_t>(in.varint());
+    end += bytes;
+    place += bytes;
+    runs.push_back({.end = end, .sorted_end = place});
+  }
+  return runs;
+}
+
+std::size_t PackedFile::window_bytes(std::uint64_t window) const {
+  return std::min<std::uint64_t>(kWindowBytes, table_.segment_bytes - window * kWindowBytes);
+}
+
+Result<std::optional<Payload>> PackedFile::read_part(const Stored& part) const {
+  const auto buffer = std::make_shared_for_overwrite<std::byte[]>(part.bytes);
+  const std::span<std::byte> bytes(buffer.get(), part.bytes);
+  TRY_ASSIGN(count, file_->read_at(part.position, bytes));
+  if (count != part.bytes || crc32c(bytes) != part.checksum) return std::nullopt;
+  return Payload(buffer, bytes);
+}
+
+Result<void> PackedFile::enter(std::uint64_t window) const {
+  if (window_.number == window) return {};
+  window_.number.reset();
+  window_.unpacked = {};
+  window_.runs.clear();
+  const Stored& part = table_.parts[window * kWindowParts];
+  if (part.bytes == 0) {
+    window_.runs = runs_of({}, window_bytes(window));
+  } else {
+    TRY_ASSIGN(stored, read_part(part));
+    std::vector<std::byte> map(stored ? decompressed_bytes(stored->bytes(), kWindowBytes) : 0);
+    if (stored && !map.empty() && decompress_exactly(stored->bytes(), map)) {
+      window_.runs = runs_of(map, window_bytes(window));
+    }
+  }
+  window_.number = window;
+  return {};
+}
+
+Result<void> PackedFile::read_piece(std::uint64_t window, std::size_t piece,
+                                    std::span<std::byte> out) const {
+  TRY_ASSIGN(stored, read_part(table_.parts[window * kWindowParts + 1 + piece]));
+  if (!stored || !decompress_exactly(stored->bytes(), out)) std::ranges::fill(out, std::byte{0});
+  return {};
+}
+
+Result<void> PackedFile::read_sorted(std::uint64_t window, std::size_t at,
+                                     std::span<std::byte> out) const {
+  while (!out.empty()) {
+    const std::size_t piece = at / kPieceBytes;
+    const std::size_t piece_bytes =
+        std::min(kPieceBytes, window_bytes(window) - piece * kPieceBytes);
+    const std::size_t skipped = at % kPieceBytes;
+    const std::size_t count = std::min(out.size(), piece_bytes - skipped);
+    if (count == piece_bytes) {
+      TRY(read_piece(window, piece, out.first(count)));
+    } else {
+      std::unique_ptr<std::byte[]>& kept = window_.pieces.at(piece);
+      if (kept == nullptr) kept = std::make_unique_for_overwrite<std::byte[]>(kPieceBytes);
+      if (!window_.unpacked.at(piece)) TRY(read_piece(window, piece, {kept.get(), piece_bytes}));
+      window_.unpacked.at(piece) = true;
+      std::ranges::copy(Bytes(kept.get(), piece_bytes).subspan(skipped, count), out.begin());
+    }
+    at += count;
+    out = out.subspan(count);
+  }
+  return {};
+}
+
+Result<std::size_t> PackedFile::read_at(std::uint64_t position, std::span<std::byte> out) const {
+  if (position >= table_.segment_bytes) return 0;
+  const std::size_t all = std::min<std::uint64_t>(out.size(), table_.segment_bytes - position);
+  out = out.first(all);
+  const MutexLock lock(mutex_);
+  while (!out.empty()) {
+    const std::uint64_t window = position / kWindowBytes;
+    const std::size_t at = position % kWindowBytes;
+    TRY(enter(window));
+    std::size_t count = std::min(out.size(), window_bytes(window) - at);
+    if (window_.runs.empty()) {
+      std::ranges::fill(out.first(count), std::byte{0});
+    } else {
+      const Run& run = *std::ranges::upper_bound(window_.runs, at, {}, &Run::end);
+      count = std::min(count, run.end - at);
+      TRY(read_sorted(window, run.sorted_end - (run.end - at), out.first(count)));
+    }
+    position += count;
+    out = out.subspan(count);
+  }
+  return all;
+}
+
+Result<std::vector<PackedFile::Range>> PackedFile::check() const {
+  std::vector<Range> damaged;
+  const std::uint64_t copy_bytes = kHeadBytes + table_bytes(table_.segment_bytes);
+  std::uint64_t end = first_part_at(table_.segment_bytes);
+  TRY_ASSIGN(front, read_table(*file_, Copy::kFront));
+  std::vector<std::byte> padding(end - copy_bytes);
+  TRY(file_->read_at(copy_bytes, padding));
+  const bool zeros = std::ranges::all_of(padding, [](std::byte b) { return b == std::byte{0}; });
+  if (!front || !zeros) damaged.push_back({.position = 0, .bytes = end});
+  for (const Stored& part : table_.parts) {
+    TRY_ASSIGN(stored, read_part(part));
+    if (!stored) damaged.push_back({.position = part.position, .bytes = part.bytes});
+    end += part.bytes;
+  }
+  TRY_ASSIGN(back, read_table(*file_, Copy::kBack));
+  if (!back || end + copy_bytes != stored_bytes_) {
+    damaged.push_back({.position = end, .bytes = copy_bytes});
+  }
+  return damaged;
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,127 @@
+#pragma once
+
+// A sealed segment, compressed so that any part of it can be read.
+//
+//     | head, table | map | piece | piece | ... | map | piece | ... | table, head |
+//                   |<--------- a window ------>|
+//
+// The segment is cut into windows of 2 MiB. The frames of a window are sorted by shard, so that a
+// reader of one shard unpacks little else; its map says how to put them back. The result is cut
+// into pieces of 128 KiB, each compressed by itself. docs/log_format.md describes the bytes.
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "storage/io/file.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+// The segment that a packed file holds: the same bytes at the same positions. It cannot be written.
+//
+// A piece that fails its checksum reads as zeros, and so does a window whose map fails it. Its
+// frames then fail theirs, so packed segments need no repair of their own. Safe from any thread.
+class PackedFile final : public File {
+ public:
+  static constexpr std::size_t kPieceBytes = std::size_t{128} << 10;
+  static constexpr std::size_t kWindowPieces = 16;
+  static constexpr std::size_t kWindowBytes = kWindowPieces * kPieceBytes;
+
+  // Returns `file` itself unless it is packed and one copy of its table is sound. kIo if the disk
+  // does not let it find out.
+  [[nodiscard]] static Result<std::unique_ptr<File>> unpack(std::unique_ptr<File> file);
+
+  // Packs the segment `from`, whose frames `index` lists, into the empty file `to`. Does not sync
+  // it. `go_on` is asked before each window, and its error ends the work.
+  [[nodiscard]] static Result<void> pack(const File& from, const SegmentIndex& index, File& to,
+                                         const std::function<Result<void>()>& go_on);
+  // Returns about how many bytes pack() would write, from a sample.
+  [[nodiscard]] static Result<std::uint64_t> estimate(const File& from);
+
+  Result<std::size_t> read_at(std::uint64_t position, std::span<std::byte> out) const override
+      EXCLUDES(mutex_);
+  Result<std::uint64_t> size() const override { return table_.segment_bytes; }
+  Result<void> write_at(std::uint64_t /*position*/, Bytes /*data*/) override { return refuse(); }
+  Result<void> sync() override { return refuse(); }
+  Result<void> resize(std::uint64_t /*bytes*/) override { return refuse(); }
+  [[nodiscard]] bool direct() const override { return false; }
+
+  // The size of the file on the disk.
+  [[nodiscard]] std::uint64_t stored_bytes() const { return stored_bytes_; }
+  // Bytes of the file on the disk.
+  struct Range {
+    std::uint64_t position = 0;
+    std::uint64_t bytes = 0;
+  };
+  // Reads the whole file on the disk, and returns its parts that fail their checksums. kIo.
+  [[nodiscard]] Result<std::vector<Range>> check() const;
+
+ private:
+  // A map or a piece.
+  struct Stored {
+    std::uint64_t position = 0;
+    std::uint32_t bytes = 0;
+    std::uint32_t checksum = 0;
+  };
+  struct Table {
+    std::uint64_t segment_bytes = 0;
+    // For each window its map and kWindowPieces pieces. A map without bytes: nothing was moved.
+    std::vector<Stored> parts;
+  };
+  // Bytes of a window that have stayed together, and where they are among its sorted bytes.
+  struct Run {
+    std::uint32_t end = 0;
+    std::uint32_t sorted_end = 0;
+  };
+  // The window that was read last.
+  struct Window {
+    std::optional<std::uint64_t> number;
+    // Empty if the map is damaged.
+    std::vector<Run> runs;
+    std::array<std::unique_ptr<std::byte[]>, kWindowPieces> pieces;
+    std::array<bool, kWindowPieces> unpacked{};
+  };
+  enum class Copy : std::uint8_t { kFront, kBack };
+
+  PackedFile(std::unique_ptr<File> file, std::uint64_t stored_bytes, Table table);
+  [[nodiscard]] static Result<void> refuse();
+  // Returns nothing unless this copy is sound.
+  [[nodiscard]] static Result<std::optional<Table>> read_table(const File& file, Copy copy);
+  [[nodiscard]] static std::vector<Run> runs_of(Bytes map, std::size_t window_bytes);
+
+  [[nodiscard]] std::size_t window_bytes(std::uint64_t window) const;
+  // Returns nothing if the part fails its checksum.
+  [[nodiscard]] Result<std::optional<Payload>> read_part(const Stored& part) const;
+  [[nodiscard]] Result<void> enter(std::uint64_t window) const REQUIRES(mutex_);
+  // Fills `out` from the sorted bytes of the window, from `at` on.
+  [[nodiscard]] Result<void> read_sorted(std::uint64_t window, std::size_t at,
+                                         std::span<std::byte> out) const REQUIRES(mutex_);
+  [[nodiscard]] Result<void> read_piece(std::uint64_t window, std::size_t piece,
+                                        std::span<std::byte> out) const;
+
+  const std::unique_ptr<File> file_;
+  const std::uint64_t stored_bytes_;
+  const Table table_;
+  mutable Mutex mutex_;
+  mutable Window window_ GUARDED_BY(mutex_);
+};
+
+// Opens a segment to read it, packed or not. Fails as Directory::open() and PackedFile::unpack().
+[[nodiscard]] Result<std::unique_ptr<File>> open_segment(Directory& directory,
+                                                         std::string_view name);
+// Null unless the file is packed.
+[[nodiscard]] inline const PackedFile* as_packed(const File& file) {
+  return dynamic_cast<const PackedFile*>(&file);
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,269 @@
+#include "storage/log/segment_preallocator.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "raft/base/buggify.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/io/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/log.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment.h"
+
+namespace lignum::storage {
+
+namespace {
+
+constexpr std::uint64_t kShareOfRest = 4;
+
+// The size of a segment that takes `needed` bytes of entries.
+std::size_t bytes_for(std::size_t needed) { return kFramesStart + needed + 2 * kSegmentReserve; }
+
+}  // namespace
+
+SegmentPreparation::SegmentPreparation(Directory& directory, std::shared_ptr<ManifestFile> manifest,
+                                       BackgroundRunner runner, Plan plan, Done done)
+    : directory_(directory),
+      manifest_(std::move(manifest)),
+      runner_(std::move(runner)),
+      plan_(std::move(plan)),
+      done_(std::move(done)) {
+  CHECK(plan_.bytes % kBlockBytes == 0);
+}
+
+void SegmentPreparation::start(bool flushing) {
+  flushing_ = flushing;
+  run([this] { return make_file(); });
+}
+
+void SegmentPreparation::on_flushed(std::size_t flush_bytes, std::size_t room, bool flushing) {
+  flushing_ = flushing;
+  if (running_) return;
+  // Ready when three quarters of the room are used: rates change.
+  const std::uint64_t flushes =
+      std::max<std::uint64_t>(room / 4 * 3 / std::max<std::size_t>(flush_bytes, 1), 1);
+  const std::size_t piece = round_up_to_block((plan_.bytes - filled_) / flushes);
+  go_on(hurried_ ? kPieceMax : std::clamp(piece, kPieceMin, kPieceMax));
+}
+
+void SegmentPreparation::hurry() {
+  hurried_ = true;
+  if (!running_) go_on(kPieceMax);
+}
+
+void SegmentPreparation::abandon() {
+  finishing_ = true;
+  done_ = nullptr;
+}
+
+void SegmentPreparation::run(std::move_only_function<Result<void>()> work) {
+  CHECK(!running_);
+  running_ = true;
+  runner_(
+      [self = shared_from_this(), moved = std::move(work)]() mutable -> Result<void> {
+        auto outcome = moved();
+        // Half a segment helps nobody; what cannot be removed now is debris at the next boot.
+        if (!outcome && self->file_ != nullptr)
+          (void)self->directory_.remove(self->plan_.file_name);
+        return outcome;
+      },
+      [self = shared_from_this()](const Result<void>& outcome) { self->on_ran(outcome); });
+}
+
+void SegmentPreparation::on_ran(const Result<void>& outcome) {
+  running_ = false;
+  ++steps_;
+  if (!outcome || finishing_) {
+    finishing_ = true;
+    if (done_) std::exchange(done_, nullptr)(outcome);
+    return;
+  }
+  if (hurried_) return go_on(kPieceMax);
+  if (filled_ == plan_.bytes || !flushing_) go_on(kPieceIdle);
+}
+
+void SegmentPreparation::go_on(std::size_t piece) {
+  if (finishing_) return;
+  if (filled_ == plan_.bytes) {
+    finishing_ = true;
+    return run([this] { return finish(); });
+  }
+  const std::size_t from = filled_;
+  const std::size_t bytes = std::min(piece, plan_.bytes - filled_);
+  filled_ += bytes;
+  run([this, from, bytes] { return write_zeros(from, bytes); });
+}
+
+Result<void> SegmentPreparation::fit_disk() {
+  TRY_ASSIGN(free, directory_.free_bytes());
+  if (free < plan_.bytes + plan_.free_bytes_min && plan_.bytes_least != 0) {
+    // A part of what there is: other groups need some, too.
+    const std::uint64_t left = free - std::min(free, plan_.free_bytes_min);
+    plan_.bytes = std::clamp<std::size_t>(left / kShareOfRest / kBlockBytes * kBlockBytes,
+                                          plan_.bytes_least, plan_.bytes);
+  }
+  if (free < plan_.bytes + plan_.free_bytes_min) {
+    return fail(Errc::kNoSpace,
+                fmt::format("{}: {} bytes are free; the next segment takes {} and must leave {}",
+                            directory_.path(), free, plan_.bytes, plan_.free_bytes_min));
+  }
+  return {};
+}
+
+Result<void> SegmentPreparation::make_file() {
+  TRY(directory_.check_place());
+  TRY(fit_disk());
+  TRY(manifest_->reserve());
+  // Not a file that was there before: that would be a segment of the log.
+  TRY_ASSIGN(made, directory_.open(plan_.file_name, OpenMode::kCreate));
+  file_ = std::move(made);
+  if (plan_.blocks == Blocks::kReserved) {
+    auto reserved = file_->resize(plan_.bytes);
+    if (reserved || reserved.error().code() != Errc::kUnsupported) {
+      filled_ = plan_.bytes;
+      return reserved;
+    }
+  }
+  // Around the page cache: pages of zeros would push out what readers want.
+  TRY_ASSIGN(direct, directory_.open(plan_.file_name, OpenMode::kWriteDirect));
+  file_ = std::move(direct);
+  return {};
+}
+
+Result<void> SegmentPreparation::write_zeros(std::size_t from, std::size_t bytes) {
+  static const AlignedBuffer kZeros(kPieceMax);
+  return file_->write_at(from, kZeros.bytes().first(bytes));
+}
+
+Result<void> SegmentPreparation::finish() {
+  // Whoever changed the list meanwhile used up what was reserved.
+  TRY(manifest_->reserve());
+  TRY(file_->sync());
+  TRY(directory_.sync());
+  TRY_ASSIGN(writer, directory_.open(plan_.file_name, OpenMode::kWriteSynced));
+  file_ = std::move(writer);
+  TRY_ASSIGN(reader, directory_.open(plan_.file_name, OpenMode::kRead));
+  reader_ = std::move(reader);
+  return {};
+}
+
+// ---------------------------------------------------------------- the spare
+
+void LogFiles::discard(std::vector<SegmentPtr> segments) const {
+  if (segments.empty()) return;
+  options.background(
+      [&from = directory, removed = std::move(segments)]() -> Result<void> {
+        for (const SegmentPtr& segment : removed) remove_segment_file(from, segment);
+        return {};
+      },
+      [](const Result<void>&) {});
+}
+
+SegmentId SpareSegments::take_id() {
+  return std::exchange(next_id_, SegmentId(next_id_.value() + 1));
+}
+
+Room SpareSegments::room(std::size_t needed, const Demand& demand) {
+  // In good time; where that failed, retry() comes before the segment is needed.
+  const bool soon = demand.available < demand.capacity / 2 && !error_;
+  if (!spare_ && (soon || demand.available < needed)) prepare(needed, demand);
+  if (buggify(Buggify::kStorageNotPrepared)) return Room::kPreparing;
+  if (demand.available >= needed) return Room::kReady;
+  if (spare_ && spare_->bytes < bytes_for(needed)) {
+    release();
+    prepare(needed, demand);
+  }
+  if (spare_) return Room::kReady;
+  // A copy: it may end at once.
+  if (const auto preparation = preparing_) preparation->hurry();
+  if (spare_) return Room::kReady;
+  if (!error_) return Room::kPreparing;
+  return error_->code() == Errc::kNoSpace ? Room::kNoSpace : Room::kFailed;
+}
+
+void SpareSegments::release() {
+  if (!spare_) return;
+  // What cannot be removed now is debris at the next boot.
+  files_.options.background(
+      [&directory = files_.directory, name = segment_file_name(spare_->id)]() -> Result<void> {
+        return directory.remove(name);
+      },
+      [](const Result<void>&) {});
+  spare_.reset();
+}
+
+void SpareSegments::on_flush_taken() {
+  if (preparing_) preparing_->on_flush_taken();
+}
+
+void SpareSegments::on_flushed(const Demand& demand) {
+  if (const auto preparation = preparing_) {
+    preparation->on_flushed(demand.flush_bytes, demand.available, demand.flushing);
+  }
+}
+
+std::uint64_t SpareSegments::steps() const {
+  return steps_before_ + (preparing_ ? preparing_->steps() : 0);
+}
+
+void SpareSegments::retry(const Demand& demand) {
+  if (error_ && !spare_) prepare(wanted_bytes_, demand);
+}
+
+// It stays in its place, so that no other one is begun.
+void SpareSegments::stop() {
+  if (preparing_) preparing_->abandon();
+}
+
+void SpareSegments::prepare(std::size_t needed, const Demand& demand) {
+  if (preparing_) return;
+  wanted_bytes_ = needed;
+  const SegmentedLogOptions& options = files_.options;
+  const SegmentId id = take_id();
+  const bool zeroed = demand.flush_bytes < options.reserve_from_bytes;
+  const std::size_t least =
+      std::max(options.segment_bytes_min, round_up_to_block(bytes_for(needed)));
+  const std::size_t grown =
+      std::min(std::max(demand.capacity, options.segment_bytes_min) * kSegmentGrowth,
+               options.segment_bytes_max);
+  preparing_ = std::make_shared<SegmentPreparation>(
+      files_.directory, files_.manifest, options.background,
+      SegmentPreparation::Plan{.id = id,
+                               .bytes = std::max(grown, least),
+                               .bytes_least = least,
+                               .blocks = zeroed ? SegmentPreparation::Blocks::kZeroed
+                                                : SegmentPreparation::Blocks::kReserved,
+                               .free_bytes_min = options.free_bytes_min,
+                               .file_name = segment_file_name(id)},
+      [this](const Result<void>& outcome) { prepared(outcome); });
+  const auto preparation = preparing_;
+  preparation->start(demand.flushing);
+}
+
+void SpareSegments::prepared(const Result<void>& outcome) {
+  const auto preparation = std::exchange(preparing_, nullptr);
+  steps_before_ += preparation->steps();
+  const bool failed_before = error_.has_value();
+  error_.reset();
+  if (outcome) {
+    spare_ = Spare{.id = preparation->plan().id,
+                   .bytes = preparation->plan().bytes,
+                   .writer = preparation->take_writer(),
+                   .reader = preparation->take_reader()};
+  } else {
+    error_ = outcome.error();
+  }
+  if (changed_ && (error_ || failed_before)) changed_();
+}
+
+}  // namespace lignum::storage

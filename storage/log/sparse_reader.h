@@ -1,0 +1,46 @@
+#pragma once
+
+// Reading of a log from which the cleaner has removed entries: the remaining entries, and the marks
+// that stand for the removed ones. Reads segments on any thread. Used by SegmentedLog and its
+// cleaner.
+
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/log/log.h"
+#include "storage/log/log_position.h"
+#include "storage/log/segment.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+// Returns the position in the log before the entry of `header`, which is stored in `source`. Reads
+// it from the frame before the entry: another entry, or a skip. kCorrupt or kIo.
+[[nodiscard]] Result<LogMark> mark_before(const Segment& source, const SegmentIndex& index,
+                                          const EntryHeader& header);
+
+// The segments of a log, collected on the lane for a read on another thread: the sealed segments,
+// and the wanted frames of the active one.
+struct KeptSource {
+  std::vector<SegmentPtr> sealed;  // in log order
+  SegmentPtr active;
+  LogMark active_before;
+  std::vector<Location> found;  // for read_kept: consecutive entries after active_before or `after`
+  // For find_mark: marks that may match an entry of the active segment, and where that entry is.
+  std::vector<std::pair<LogMark, Location>> candidates;
+  std::shared_ptr<FooterCache> footers;
+};
+
+// Implement Log::read_kept and Log::find_mark.
+[[nodiscard]] Result<std::vector<KeptItem>> read_kept_items(const KeptSource& source, Index after,
+                                                            Index to, std::size_t bytes_max);
+[[nodiscard]] Result<std::optional<LogMark>> find_known_mark(const KeptSource& source,
+                                                             const std::vector<LogMark>& known);
+
+}  // namespace lignum::storage

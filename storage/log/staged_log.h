@@ -1,0 +1,88 @@
+#pragma once
+
+// A staged log: segments that are written beside the live ones and later replace the end of the
+// log. The manifest does not list them, so they are debris until the switch (Log::take_restore).
+//
+//     the log      | kept up to after() | replaced at the switch ...  |
+//     the stage                         | segment | segment | ... -> mark()
+//
+// Each item is checked before it is written: it must continue the group chain, the payload must
+// match its checksum, and terms and append times must not decrease. Created by Log::begin_stage and
+// extended on the lane. add(), finish() and discard() write to disk and may run on any thread, one
+// at a time.
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/io/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/log.h"
+#include "storage/log/log_position.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment_index.h"
+
+namespace lignum::storage {
+
+class LogStage {
+ public:
+  struct Parts {
+    // Must outlive the stage.
+    Directory& directory;
+    GroupId group;
+    GroupIncarnation incarnation;
+    NodeIncarnation node;
+    // When a segment reaches this size, the next items go into a new one.
+    std::size_t segment_bytes = 0;
+  };
+  LogStage(const Parts& parts, const LogMark& after) : parts_(parts), after_(after), mark_(after) {}
+
+  [[nodiscard]] const LogMark& after() const { return after_; }
+  // Position after the last item added.
+  [[nodiscard]] const LogMark& mark() const { return mark_; }
+  // True if the next add() starts a new segment and needs a number for it (give_segment).
+  [[nodiscard]] bool needs_segment() const { return !number_ && (!file_ || full()); }
+  // True if the current segment contains a hole.
+  [[nodiscard]] bool holed() const { return file_ && record_.holes; }
+  // Makes the next add() start a new segment.
+  void close_segment() { closed_ = true; }
+  void give_segment(SegmentId number) { number_ = number; }
+
+  // Writes items that follow mark(). kCorrupt if they do not continue it; kNoSpace or kIo. After a
+  // failure only discard() may be called.
+  [[nodiscard]] Result<void> add(std::span<const KeptItem> items);
+  // Makes all segments durable. Nothing may be added afterwards.
+  [[nodiscard]] Result<void> finish();
+  // Removes the files. If that fails, the next start removes them as debris.
+  void discard();
+
+  // After finish(): the segments in log order.
+  [[nodiscard]] const std::vector<SegmentRecord>& records() const { return records_; }
+
+ private:
+  [[nodiscard]] bool full() const { return closed_ || position_ >= parts_.segment_bytes; }
+  Result<void> open_segment();
+  Result<void> seal_segment();
+  Result<void> put(const KeptItem& item, std::vector<std::byte>& frames);
+  [[nodiscard]] Envelope envelope(FrameKind kind, std::uint64_t position) const;
+
+  const Parts parts_;
+  const LogMark after_;
+  LogMark mark_;
+  std::vector<SegmentRecord> records_;
+  std::optional<SegmentId> number_;
+  // The segment that is being written.
+  std::unique_ptr<File> file_;
+  SegmentRecord record_;
+  SegmentIndex index_;
+  std::uint64_t position_ = 0;
+  bool closed_ = false;
+};
+
+}  // namespace lignum::storage

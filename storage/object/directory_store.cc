@@ -1,0 +1,216 @@
+#include "storage/object/directory_store.h"
+
+#include <sys/fsuid.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <filesystem>
+#include <random>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <sys/types.h>
+#include <unistd.h>
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/io/file.h"
+#include "storage/io/posix_file.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::storage {
+
+namespace {
+
+constexpr std::string_view kTemporaryEnd = ".lignum-tmp";
+
+struct Place {
+  std::string folder;
+  std::string file;
+};
+
+Place place_of(const std::string& name) {
+  const std::size_t slash = name.rfind('/');
+  return {.folder = name.substr(0, slash), .file = name.substr(slash + 1)};
+}
+
+bool is_object(std::string_view file) { return !file.contains('.'); }
+
+// Other machines may write the same object at the same time.
+std::string temporary_name() {
+  std::random_device random;
+  return fmt::format("{:08x}{:08x}{}", random(), random(), kTemporaryEnd);
+}
+
+std::unexpected<Error> file_error(const std::string& path, std::error_code error) {
+  if (error == std::errc::no_such_file_or_directory) {
+    return fail(Errc::kNotFound, path + " is missing");
+  }
+  const bool refused =
+      error == std::errc::permission_denied || error == std::errc::operation_not_permitted;
+  return fail(refused ? Errc::kPermissionDenied : Errc::kIo,
+              fmt::format("{}: {}", path, error.message()));
+}
+
+// The bytes are durable under a temporary name first, and then under the right one.
+Result<void> write_file(const std::string& folder, const std::string& name, Bytes bytes) {
+  TRY_ASSIGN(directory, open_posix_directory(folder));
+  const std::string temporary = temporary_name();
+  TRY_ASSIGN(file, directory->open(temporary, OpenMode::kCreate));
+  auto written = file->write_at(0, bytes);
+  if (written) written = file->sync();
+  if (written) written = directory->rename(temporary, name);
+  if (written) return directory->sync();
+  static_cast<void>(directory->remove(temporary));
+  return written;
+}
+
+// What root writes belongs to the owner of the cluster's folder, or else of the store. Otherwise
+// one backup with sudo would lock the node out of its own backups.
+Result<void> write_as_owner(const std::string& root, const Place& place, Bytes bytes) {
+  const std::string folder = root + "/" + place.folder;
+  const std::string cluster = root + "/" + place.folder.substr(0, place.folder.find('/'));
+  struct stat owner{};
+  const bool is_known = ::stat(cluster.c_str(), &owner) == 0 || ::stat(root.c_str(), &owner) == 0;
+  if (::geteuid() == 0 && is_known && owner.st_uid != 0) {
+    // For this thread only.
+    const int group = ::setfsgid(owner.st_gid);
+    ::setfsuid(owner.st_uid);
+    auto written = write_file(folder, place.file, bytes);
+    ::setfsuid(0);
+    ::setfsgid(static_cast<gid_t>(group));
+    if (written || written.error().code() != Errc::kPermissionDenied) return written;
+  }
+  return write_file(folder, place.file, bytes);
+}
+
+}  // namespace
+
+Result<void> DirectoryStore::check_root() const {
+  std::error_code error;
+  if (std::filesystem::is_directory(root_, error)) return {};
+  return fail(Errc::kUnavailable, root_ + " is gone; is the disk mounted?");
+}
+
+Result<std::vector<std::string>> DirectoryStore::names_in(std::string_view folder) const {
+  TRY(check_root());
+  const std::string path = fmt::format("{}/{}", root_, folder);
+  std::vector<std::string> names;
+  std::error_code error;
+  for (std::filesystem::directory_iterator each(path, error), end; !error && each != end;
+       each.increment(error)) {
+    names.push_back(each->path().filename());
+  }
+  if (error && error != std::errc::no_such_file_or_directory) return file_error(path, error);
+  std::ranges::sort(names);
+  return names;
+}
+
+Result<StoredObjects> DirectoryStore::list(std::string_view folder) {
+  TRY_ASSIGN(names, names_in(folder));
+  StoredObjects objects;
+  for (const std::string& name : names) {
+    if (!is_object(name)) continue;
+    const auto object = find(fmt::format("{}/{}", folder, name));
+    if (object) objects.emplace(name, *object);
+    // Somebody may remove old backups meanwhile.
+    if (!object && object.error().code() != Errc::kNotFound) return std::unexpected(object.error());
+  }
+  return objects;
+}
+
+Result<std::vector<std::string>> DirectoryStore::folders() {
+  TRY_ASSIGN(names, names_in(""));
+  std::erase_if(names, [](const std::string& name) { return !is_object(name); });
+  return names;
+}
+
+Result<StoredObject> DirectoryStore::find(const std::string& name) {
+  const std::string path = root_ + "/" + name;
+  struct stat facts{};
+  if (::stat(path.c_str(), &facts) != 0) {
+    const std::error_code error(errno, std::generic_category());
+    TRY(check_root());
+    return file_error(path, error);
+  }
+  if (!S_ISREG(facts.st_mode)) return fail(Errc::kNotFound, path + " is not a file");
+  return StoredObject{.bytes = static_cast<std::uint64_t>(facts.st_size),
+                      .written = facts.st_mtim.tv_sec * 1'000'000 + facts.st_mtim.tv_nsec / 1000};
+}
+
+Result<std::vector<std::byte>> DirectoryStore::get(const std::string& name) {
+  // First, because a missing folder would be created.
+  TRY_ASSIGN(object, find(name));
+  if (object.bytes > kObjectBytesMax) {
+    return fail(Errc::kCorrupt, fmt::format("{}/{} is damaged: it is too large", root_, name));
+  }
+  const Place place = place_of(name);
+  TRY_ASSIGN(directory, open_posix_directory(root_ + "/" + place.folder));
+  TRY_ASSIGN(file, directory->open(place.file, OpenMode::kRead));
+  std::vector<std::byte> bytes(object.bytes);
+  const auto read = file->read_at(0, bytes);
+  // A bad sector is damage of this object; the others may be sound.
+  if (!read) return fail(Errc::kCorrupt, read.error().message());
+  bytes.resize(*read);
+  return bytes;
+}
+
+Result<void> DirectoryStore::put(const std::string& name, Bytes bytes) {
+  TRY(check_root());
+  const Place place = place_of(name);
+  TRY(write_as_owner(root_, place, bytes));
+  TRY_ASSIGN(object, find(name));
+  if (tidy_.insert(place.folder).second) remove_leftovers(place.folder, object.written);
+  TRY_ASSIGN(kept, get(name));
+  if (std::ranges::equal(kept, bytes)) return {};
+  return fail(Errc::kIo,
+              fmt::format("{}/{} has other bytes than were written; check that disk", root_, name));
+}
+
+void DirectoryStore::remove_leftovers(const std::string& folder, TimeUs now) {
+  for (const std::string& file : names_in(folder).value_or(std::vector<std::string>())) {
+    if (!file.ends_with(kTemporaryEnd)) continue;
+    const std::string name = fmt::format("{}/{}", folder, file);
+    const auto object = find(name);
+    if (object && object->written + kUnfinishedForUs < now) static_cast<void>(remove(name));
+  }
+}
+
+Result<void> DirectoryStore::remove(const std::string& name) {
+  TRY(check_root());
+  const std::string path = root_ + "/" + name;
+  std::error_code error;
+  std::filesystem::remove(path, error);
+  if (error) return file_error(path, error);
+  return {};
+}
+
+Result<TimeUs> DirectoryStore::now() {
+  TRY(check_root());
+  TRY_ASSIGN(directory, open_posix_directory(root_));
+  const std::string name = temporary_name();
+  if (const auto made = directory->open(name, OpenMode::kCreate); !made) {
+    const std::string& why = made.error().message();
+    return fail(made.error().code(),
+                fmt::format("cannot write to {}{}{}", root_,
+                            why.substr(std::min(why.rfind(':'), why.size())),
+                            why.contains("Read-only")
+                                ? "; a service of systemd needs ReadWritePaths= for it"
+                                : ""));
+  }
+  const auto object = find(name);
+  // A directory may allow new files, and no deletions.
+  static_cast<void>(remove(name));
+  if (!object) return std::unexpected(object.error());
+  return object->written;
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,90 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::storage {
+
+// No object of a backup is larger. The list of a group reaches this with some 25 TB.
+inline constexpr std::uint64_t kObjectBytesMax = std::uint64_t{1} << 30;
+
+// An unfinished backup that has written nothing for so long counts as dead. Objects that no backup
+// names are kept as long: they may belong to one that is being made.
+inline constexpr TimeUs kUnfinishedForUs = TimeUs{3} * 24 * 3600 * 1'000'000;
+
+struct StoredObject {
+  std::uint64_t bytes = 0;
+  // When it was last written, by the clock of the store.
+  TimeUs written = 0;
+  // It is in an archive storage class, such as S3 Glacier, which get() cannot read directly.
+  bool archived = false;
+  // Only noncurrent versions of it exist. See BackupStore::include_old_versions().
+  bool deleted = false;
+};
+using StoredObjects = std::map<std::string, StoredObject>;
+
+// The settings of a store that decide whether a backup can still be restored later.
+struct StorePolicy {
+  // For how long the store locks each new object (Object Lock). Empty: it locks none.
+  std::optional<TimeUs> lock_us{};
+  // One sentence for each setting that endangers backups.
+  std::vector<std::string> warnings{};
+};
+
+// Where backups are kept: objects with names like "folder/name", of letters, digits, '-' and '/'.
+// An object is either complete or not there. Used by one thread; every method blocks. After an
+// error of put() or remove() the change may or may not have happened.
+class BackupStore {
+ public:
+  virtual ~BackupStore() = default;
+  // Returns the objects whose names begin with `folder` and "/", by the rest of the name. Objects
+  // in folders within it are left out. A missing folder is empty. The newest objects may be
+  // missing.
+  [[nodiscard]] virtual Result<StoredObjects> list(std::string_view folder) = 0;
+  // Returns the names of the folders at the top.
+  [[nodiscard]] virtual Result<std::vector<std::string>> folders() = 0;
+  // These two know also the newest objects. kNotFound if there is no such object.
+  [[nodiscard]] virtual Result<StoredObject> find(const std::string& name) = 0;
+  [[nodiscard]] virtual Result<std::vector<std::byte>> get(const std::string& name) = 0;
+  // Replaces an object of that name. When this returns, the object is durable, and it was checked
+  // that the store has these bytes.
+  [[nodiscard]] virtual Result<void> put(const std::string& name, Bytes bytes) = 0;
+  // Removing a missing object succeeds.
+  [[nodiscard]] virtual Result<void> remove(const std::string& name) = 0;
+  // Reads the clock that dates the objects. Needs the right to write.
+  [[nodiscard]] virtual Result<TimeUs> now() = 0;
+
+  // The defaults of the following methods describe a store without locks and versions. See
+  // docs/design/0027-object-lock.md.
+
+  // Call it after put(): some settings show only in the reply to a write.
+  [[nodiscard]] virtual Result<StorePolicy> policy() { return StorePolicy(); }
+  // Extends the lock of an object to at least `until`, by the clock of the store; never shortens
+  // it. policy() must have returned a lock period.
+  [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, TimeUs /*until*/) {
+    return {};
+  }
+  // From now on list() and folders() also return deleted objects of which a version remains, each
+  // with the size of its oldest version, and get_old_version() works. Only for callers that do not
+  // write. After an error the store works as before.
+  [[nodiscard]] virtual Result<void> include_old_versions() { return {}; }
+  // Returns a noncurrent version of an object for which `is_intact` returns true; empty if there is
+  // none. Fails if one that may be intact cannot be read.
+  using OldVersion = Result<std::optional<std::vector<std::byte>>>;
+  [[nodiscard]] virtual OldVersion get_old_version(
+      const std::string& /*name*/, const std::function<bool(Bytes)>& /*is_intact*/) {
+    return std::nullopt;
+  }
+};
+
+}  // namespace lignum::storage

@@ -1,0 +1,670 @@
+#include "storage/object/s3_store.h"
+
+#include <curl/curl.h>
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <boost/property_tree/ptree.hpp>
+#include <boost/property_tree/xml_parser.hpp>
+#include <cctype>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <ranges>
+#include <set>
+#include <span>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/io/sleep.h"
+#include "storage/object/object_store.h"
+#include "storage/text/units.h"
+
+namespace lignum::storage {
+
+namespace {
+
+using Xml = boost::property_tree::ptree;
+
+// The pauses between them double: together 25 s.
+constexpr int kRequestAttempts = 9;
+constexpr std::chrono::milliseconds kFirstPause{100};
+constexpr long kConnectSeconds = 10;
+// A connection that carries nothing for so long is given up.
+constexpr long kStalledSeconds = 60;
+// Amazon refuses requests that were signed more than 15 minutes from its own time.
+constexpr std::chrono::minutes kClockOffMax{14};
+
+std::string digest(const char* algorithm, Bytes bytes) {
+  std::array<unsigned char, EVP_MAX_MD_SIZE> out{};
+  std::size_t size = 0;
+  CHECK(EVP_Q_digest(nullptr, algorithm, nullptr, bytes.data(), bytes.size(), out.data(), &size) ==
+        1);
+  return {reinterpret_cast<const char*>(out.data()), size};
+}
+
+std::string as_hex(std::string_view bytes) {
+  std::string text;
+  for (const char byte : bytes) text += fmt::format("{:02x}", static_cast<unsigned char>(byte));
+  return text;
+}
+
+std::string as_base64(std::string_view bytes) {
+  std::string text(2 * bytes.size() + 4, '\0');
+  const int size = EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
+                                   reinterpret_cast<const unsigned char*>(bytes.data()),
+                                   static_cast<int>(bytes.size()));
+  text.resize(static_cast<std::size_t>(size));
+  return text;
+}
+
+// As the signature wants it: libcurl 7.88 signs a query as it is written.
+std::string escaped(std::string_view value) {
+  std::string text;
+  for (const char c : value) {
+    const auto byte = static_cast<unsigned char>(c);
+    const bool plain =
+        byte < 128 && (std::isalnum(byte) != 0 || std::string_view("-._~").contains(c));
+    text += plain ? std::string(1, c) : fmt::format("%{:02X}", byte);
+  }
+  return text;
+}
+
+// Empty if the bytes are no XML.
+Xml parse_xml(Bytes bytes) {
+  std::istringstream in(std::string(reinterpret_cast<const char*>(bytes.data()), bytes.size()));
+  Xml tree;
+  try {
+    boost::property_tree::read_xml(in, tree);
+  } catch (const boost::property_tree::ptree_error&) {
+    tree.clear();
+  }
+  return tree;
+}
+
+std::optional<std::uint64_t> whole_number(const std::string& text) {
+  std::uint64_t number = 0;
+  const char* const end = text.data() + text.size();
+  const auto parsed = std::from_chars(text.data(), end, number);
+  return text.empty() || parsed.ptr != end ? std::nullopt : std::optional(number);
+}
+
+std::optional<TimeUs> http_time(const std::string& text) {
+  const auto seconds = curl_getdate(text.c_str(), nullptr);
+  return seconds < 0 ? std::nullopt : std::optional<TimeUs>(TimeUs{seconds} * 1'000'000);
+}
+
+TimeUs own_time() {
+  using namespace std::chrono;
+  return duration_cast<microseconds>(system_clock::now().time_since_epoch()).count();
+}
+
+struct S3Request {
+  std::string_view method;
+  // Without the prefix. Empty: the bucket.
+  std::string name{};
+  // Its parameters must be in alphabetical order (curl/curl#9717).
+  std::string query{};
+  Bytes body{};
+  // Of the body, if there is one.
+  std::string md5{};
+};
+
+struct S3Reply {
+  long status = 0;
+  std::vector<std::byte> body;
+  // Of an error.
+  std::string code;
+  std::string message;
+};
+
+std::optional<std::string_view> advice_for(std::string_view code) {
+  if (code == "InvalidAccessKeyId") return "the store does not know the key in AWS_ACCESS_KEY_ID";
+  if (code == "SignatureDoesNotMatch") return "AWS_SECRET_ACCESS_KEY is not the secret of this key";
+  if (code == "ExpiredToken") return "AWS_SESSION_TOKEN has expired";
+  return std::nullopt;
+}
+
+// True if the same request may succeed later.
+bool may_pass(const S3Reply& reply) {
+  // 501: the store does not have the feature.
+  return (reply.status >= 500 && reply.status != 501) || reply.status == 408 ||
+         reply.status == 429 || reply.code == "RequestTimeout" || reply.code == "BadDigest" ||
+         reply.code == "IncompleteBody" || reply.code == "OperationAborted";
+}
+
+// Objects of these storage classes have to be retrieved before they can be read.
+bool is_archive_class(std::string_view name) { return name == "GLACIER" || name == "DEEP_ARCHIVE"; }
+
+// Returns an empty tree if there is no such element.
+Xml child_of(const Xml& tree, const char* path) {
+  const auto child = tree.get_child_optional(path);
+  return child ? *child : Xml();
+}
+
+// Says what a lifecycle rule does to current objects below `prefix`. Empty if it does no harm.
+std::string_view harm_of_rule(const Xml& rule, const std::string& prefix) {
+  const std::string scope =
+      rule.get("Prefix", rule.get("Filter.Prefix", rule.get("Filter.And.Prefix", "")));
+  // Backups have no tags.
+  const bool needs_tag =
+      rule.get_child_optional("Filter.Tag.Key") || rule.get_child_optional("Filter.And.Tag.Key");
+  const bool overlaps = prefix.starts_with(scope) || scope.starts_with(prefix);
+  if (rule.get("Status", "") != "Enabled" || needs_tag || !overlaps) return {};
+  if (rule.get("Expiration.Days", 0) > 0 || !rule.get("Expiration.Date", "").empty()) {
+    return "deletes objects by age";
+  }
+  for (const auto& [kind, action] : rule) {
+    if (kind == "Transition" && is_archive_class(action.get("StorageClass", ""))) {
+      return "moves objects to an archive storage class";
+    }
+  }
+  return {};
+}
+
+// The parameters and elements of a paginated listing.
+struct S3Listing {
+  const char* root;
+  // Returns the query for a page. `previous` is the page before it, or empty.
+  std::string (*query)(const std::string& prefix, const Xml& previous);
+};
+
+// "name=VALUE&" if the page has the element.
+std::string marker_of(const Xml& page, const char* element, std::string_view name) {
+  const std::string value = page.get(element, "");
+  return value.empty() ? "" : fmt::format("{}={}&", name, escaped(value));
+}
+
+// ListObjectsV2.
+constexpr S3Listing kCurrentObjects{
+    .root = "ListBucketResult", .query = [](const std::string& prefix, const Xml& previous) {
+      return marker_of(previous, "NextContinuationToken", "continuation-token") +
+             "delimiter=%2F&list-type=2&prefix=" + escaped(prefix);
+    }};
+// ListObjectVersions. The versions of an object come newest first.
+constexpr S3Listing kAllVersions{
+    .root = "ListVersionsResult", .query = [](const std::string& prefix, const Xml& previous) {
+      return fmt::format("delimiter=%2F&{}prefix={}&{}versions=",
+                         marker_of(previous, "NextKeyMarker", "key-marker"), escaped(prefix),
+                         marker_of(previous, "NextVersionIdMarker", "version-id-marker"));
+    }};
+
+// A header callback that sets `*complete` at the end of the header. libcurl 7.88 reports success,
+// with an empty body, if the connection closes before that.
+std::size_t track_header_end(const char* data, std::size_t /*unit*/, std::size_t size,
+                             void* complete) {
+  const std::string_view line(data, size);
+  if (line.starts_with("HTTP/")) *static_cast<bool*>(complete) = false;
+  if (line == "\r\n" || line == "\n") *static_cast<bool*>(complete) = true;
+  return size;
+}
+
+class S3Store final : public BackupStore {
+ public:
+  S3Store(S3Options options, const std::atomic<bool>& stop)
+      : options_(std::move(options)), stop_(stop) {
+    static const CURLcode kStarted = curl_global_init(CURL_GLOBAL_DEFAULT);
+    CHECK(kStarted == CURLE_OK);
+    curl_.reset(curl_easy_init());
+    CHECK(curl_ != nullptr);
+  }
+
+  Result<StoredObjects> list(std::string_view folder) override;
+  Result<std::vector<std::string>> folders() override;
+  Result<StoredObject> find(const std::string& name) override;
+  Result<std::vector<std::byte>> get(const std::string& name) override;
+  Result<void> put(const std::string& name, Bytes bytes) override;
+  Result<void> remove(const std::string& name) override;
+  Result<TimeUs> now() override;
+  Result<StorePolicy> policy() override;
+  Result<void> lock(const std::string& name, TimeUs until) override;
+  Result<void> include_old_versions() override;
+  OldVersion get_old_version(const std::string& name,
+                             const std::function<bool(Bytes)>& is_intact) override;
+
+ private:
+  // "https://host", and the bucket where that is not a part of the host.
+  [[nodiscard]] std::string bucket_url() const;
+  // For messages.
+  [[nodiscard]] std::string place(const std::string& name) const {
+    return fmt::format("s3://{}/{}{}", options_.bucket, options_.prefix, name);
+  }
+  [[nodiscard]] Error not_understood() const {
+    return {Errc::kProtocol,
+            fmt::format("{} does not reply like S3; check AWS_ENDPOINT_URL", bucket_url())};
+  }
+  template <class Value>
+  void set(CURLoption option, Value value) {
+    CHECK(curl_easy_setopt(curl_.get(), option, value) == CURLE_OK);
+  }
+  void set_connection_options();
+  // One attempt. kUnavailable if there is no reply.
+  [[nodiscard]] Result<S3Reply> exchange(const S3Request& request);
+  // Of the last reply. Empty if it has none.
+  [[nodiscard]] std::string header(const char* name) const;
+  [[nodiscard]] Error explain(const S3Request& request, const S3Reply& reply) const;
+  // Repeats the request while that may help. Returns the body of a successful reply.
+  [[nodiscard]] Result<std::vector<std::byte>> send(const S3Request& request);
+  // Calls `visit` with each element of the pages that list a folder.
+  [[nodiscard]] Result<void> walk(
+      const S3Listing& listing, const std::string& prefix,
+      const std::function<Result<void>(const std::string&, const Xml&)>& visit);
+  // Reads an element of a listing.
+  [[nodiscard]] Result<StoredObject> listed_object(const Xml& element) const;
+  // Reads a subresource of the bucket, such as "lifecycle". Empty if the bucket has none, or the
+  // store does not know it.
+  [[nodiscard]] Result<Xml> bucket_setting(const std::string& name);
+  [[nodiscard]] std::vector<std::string> lifecycle_warnings();
+
+  S3Options options_;
+  const std::atomic<bool>& stop_;
+  // One handle for all requests, which keeps the connection.
+  std::unique_ptr<CURL, void (*)(CURL*)> curl_{nullptr, curl_easy_cleanup};
+  // A request has got a reply.
+  bool reached_ = false;
+  bool old_versions_ = false;
+  // What replies to writes have shown: the object got a version id, or a date of expiry.
+  bool versioned_ = false;
+  bool expires_ = false;
+  // GOVERNANCE or COMPLIANCE, from the bucket's default retention.
+  std::string lock_mode_;
+};
+
+std::string S3Store::bucket_url() const {
+  if (!options_.endpoint.empty()) return options_.endpoint + "/" + options_.bucket;
+  const std::string host = fmt::format("s3.{}.amazonaws.com", options_.region);
+  // Amazon's certificate is not valid for names with more dots.
+  if (options_.bucket.contains('.')) return fmt::format("https://{}/{}", host, options_.bucket);
+  return fmt::format("https://{}.{}", options_.bucket, host);
+}
+
+void S3Store::set_connection_options() {
+  set(CURLOPT_AWS_SIGV4, fmt::format("aws:amz:{}:s3", options_.region).c_str());
+  set(CURLOPT_USERNAME, options_.key_id.c_str());
+  set(CURLOPT_PASSWORD, options_.secret.c_str());
+  if (!options_.authorities.empty()) set(CURLOPT_CAINFO, options_.authorities.c_str());
+  set(CURLOPT_USERAGENT, "lignum");
+  set(CURLOPT_NOSIGNAL, 1L);
+  set(CURLOPT_CONNECTTIMEOUT, kConnectSeconds);
+  set(CURLOPT_LOW_SPEED_LIMIT, 1L);
+  set(CURLOPT_LOW_SPEED_TIME, kStalledSeconds);
+  set(CURLOPT_NOPROGRESS, 0L);
+  set(CURLOPT_XFERINFODATA, this);
+  set(
+      CURLOPT_XFERINFOFUNCTION, +[](void* self, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
+        return static_cast<S3Store*>(self)->stop_ ? 1 : 0;
+      });
+  set(
+      CURLOPT_WRITEFUNCTION, +[](char* data, std::size_t, std::size_t size, void* into) {
+        auto& body = *static_cast<std::vector<std::byte>*>(into);
+        if (body.size() + size > kObjectBytesMax) return std::size_t{0};
+        const Bytes bytes = std::as_bytes(std::span(data, size));
+        body.insert(body.end(), bytes.begin(), bytes.end());
+        return size;
+      });
+}
+
+Result<S3Reply> S3Store::exchange(const S3Request& request) {
+  curl_easy_reset(curl_.get());
+  set_connection_options();
+  std::string url =
+      bucket_url() + "/" + (request.name.empty() ? "" : options_.prefix + request.name);
+  if (!request.query.empty()) url += "?" + request.query;
+  set(CURLOPT_URL, url.c_str());
+  // libcurl 7.88 does not send the hash by itself (curl/curl#8810).
+  std::vector<std::string> lines = {"x-amz-content-sha256: " +
+                                    as_hex(digest("SHA256", request.body))};
+  if (!options_.session_token.empty())
+    lines.push_back("x-amz-security-token: " + options_.session_token);
+  if (request.method == "PUT") {
+    // The one checksum that all stores verify. Buckets with Object Lock demand it.
+    lines.push_back("Content-MD5: " + as_base64(request.md5));
+    lines.emplace_back("Content-Type: application/octet-stream");
+    set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
+    set(CURLOPT_POSTFIELDS,
+        request.body.empty() ? static_cast<const void*>("") : request.body.data());
+  }
+  if (request.method == "HEAD") set(CURLOPT_NOBODY, 1L);
+  set(CURLOPT_CUSTOMREQUEST, std::string(request.method).c_str());
+  std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers(nullptr, curl_slist_free_all);
+  for (const std::string& line : lines)
+    headers.reset(curl_slist_append(headers.release(), line.c_str()));
+  set(CURLOPT_HTTPHEADER, headers.get());
+  S3Reply reply;
+  set(CURLOPT_WRITEDATA, &reply.body);
+  bool header_complete = false;
+  set(CURLOPT_HEADERDATA, &header_complete);
+  set(CURLOPT_HEADERFUNCTION, &track_header_end);
+  std::array<char, CURL_ERROR_SIZE> details{};
+  set(CURLOPT_ERRORBUFFER, details.data());
+  const CURLcode ended = curl_easy_perform(curl_.get());
+  set(CURLOPT_ERRORBUFFER, static_cast<char*>(nullptr));
+  if (ended == CURLE_OK) {
+    reached_ = true;
+    CHECK(curl_easy_getinfo(curl_.get(), CURLINFO_RESPONSE_CODE, &reply.status) == CURLE_OK);
+    if (!header_complete || reply.status < 200) {
+      return fail(Errc::kUnavailable, bucket_url() + " closed the connection during its response");
+    }
+    if (reply.status / 100 == 2) return reply;
+    const Xml error = parse_xml(reply.body);
+    reply.code = error.get("Error.Code", "");
+    reply.message = error.get("Error.Message", "");
+    return reply;
+  }
+  if (stop_) return fail(Errc::kCancelled, "interrupted");
+  const std::string why = details[0] != 0 ? details.data() : curl_easy_strerror(ended);
+  if (ended == CURLE_WRITE_ERROR) {
+    return fail(Errc::kCorrupt, place(request.name) + " is damaged: it is too large");
+  }
+  if (ended == CURLE_PEER_FAILED_VERIFICATION || ended == CURLE_SSL_CACERT_BADFILE) {
+    return fail(Errc::kPermissionDenied,
+                fmt::format("{}: {}. Name the file with its authority in AWS_CA_BUNDLE",
+                            bucket_url(), why));
+  }
+  return fail(Errc::kUnavailable,
+              fmt::format("{} cannot be reached: {}{}", bucket_url(), why,
+                          options_.endpoint.empty()
+                              ? ". For other stores than Amazon's, set AWS_ENDPOINT_URL"
+                              : ""));
+}
+
+std::string S3Store::header(const char* name) const {
+  curl_header* found = nullptr;
+  const CURLHcode code = curl_easy_header(curl_.get(), name, 0, CURLH_HEADER, -1, &found);
+  return code == CURLHE_OK ? found->value : "";
+}
+
+Error S3Store::explain(const S3Request& request, const S3Reply& reply) const {
+  const std::string what = place(request.name);
+  if (reply.code == "NoSuchBucket") {
+    // In the middle of a backup this is no missing object, but a failure of the store.
+    return {request.name.empty() ? Errc::kNotFound : Errc::kIo,
+            fmt::format("there is no bucket at {}; create it first", bucket_url())};
+  }
+  if (reply.status == 404) {
+    return request.name.empty() ? not_understood() : Error(Errc::kNotFound, what + " is missing");
+  }
+  if (reply.code == "InvalidObjectState") {
+    return {Errc::kUnsupported,
+            what + " is in an archive storage class; retrieve it first (aws s3api restore-object)"};
+  }
+  const std::chrono::microseconds ahead(own_time() -
+                                        http_time(header("Date")).value_or(own_time()));
+  const bool refused = reply.status == 400 || reply.status == 401 || reply.status == 403;
+  if (reply.code == "RequestTimeTooSkewed" || (refused && std::chrono::abs(ahead) > kClockOffMax)) {
+    return {Errc::kSkew,
+            fmt::format("{} is refused, because the clock of this machine is {} that of the store; "
+                        "check the time service (timedatectl)",
+                        what, clock_distance(ahead))};
+  }
+  if (const auto advice = advice_for(reply.code)) {
+    return {Errc::kPermissionDenied, fmt::format("{}: {}", what, *advice)};
+  }
+  const std::string said = reply.code.empty() ? fmt::format("HTTP status {}", reply.status)
+                                              : fmt::format("{}: {}", reply.code, reply.message);
+  const std::string_view verb = request.name.empty() ? "LIST" : request.method;
+  if (reply.status == 401 || reply.status == 403) {
+    return {Errc::kPermissionDenied,
+            fmt::format("the key {} may not {} {} ({})", options_.key_id, verb, what, said)};
+  }
+  return {may_pass(reply) ? Errc::kUnavailable : Errc::kIo,
+          fmt::format("{} {} failed ({})", verb, what, said)};
+}
+
+Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
+  // A wrong address is reported soon.
+  constexpr int kFirstAttempts = 4;
+  std::chrono::milliseconds pause = kFirstPause;
+  for (int attempt = 1;; ++attempt, pause *= 2) {
+    if (stop_) return fail(Errc::kCancelled, "interrupted");
+    auto reply = exchange(request);
+    if (reply && reply->status / 100 == 2) return std::move(reply->body);
+    // Amazon names the right region.
+    const std::string region = reply ? header("x-amz-bucket-region") : "";
+    if (attempt == 1 && !region.empty() && region == escaped(region) && region != options_.region) {
+      options_.region = region;
+      continue;
+    }
+    const Error error = reply ? explain(request, *reply) : reply.error();
+    if (error.code() != Errc::kUnavailable ||
+        attempt >= (reached_ ? kRequestAttempts : kFirstAttempts)) {
+      return std::unexpected(error);
+    }
+    pause_unless(stop_, pause);
+  }
+}
+
+Result<void> S3Store::walk(
+    const S3Listing& listing, const std::string& prefix,
+    const std::function<Result<void>(const std::string&, const Xml&)>& visit) {
+  const std::string first = listing.query(prefix, Xml());
+  std::string query = first;
+  while (true) {
+    TRY_ASSIGN(body, send({.method = "GET", .query = query}));
+    const Xml tree = parse_xml(body);
+    const auto page = tree.get_child_optional(listing.root);
+    if (!page) return std::unexpected(not_understood());
+    for (const auto& [kind, element] : *page) TRY(visit(kind, element));
+    if (page->get("IsTruncated", "") != "true") return {};
+    const std::string last = std::exchange(query, listing.query(prefix, *page));
+    // A part of the list must not pass for all of it.
+    if (query == last || query == first) return std::unexpected(not_understood());
+  }
+}
+
+Result<StoredObject> S3Store::listed_object(const Xml& element) const {
+  const auto bytes = whole_number(element.get("Size", ""));
+  const auto written = parse_calendar_time(element.get("LastModified", ""));
+  if (!bytes || !written) return std::unexpected(not_understood());
+  // Other replies have whole seconds only.
+  return StoredObject{.bytes = *bytes,
+                      .written = *written - *written % 1'000'000,
+                      .archived = is_archive_class(element.get("StorageClass", ""))};
+}
+
+Result<StoredObjects> S3Store::list(std::string_view folder) {
+  const std::string prefix = fmt::format("{}{}/", options_.prefix, folder);
+  StoredObjects objects;
+  const auto add = [&](const std::string& kind, const Xml& element) -> Result<void> {
+    if (kind != "Contents" && kind != "Version") return {};
+    const std::string key = element.get("Key", "");
+    if (!key.starts_with(prefix)) return std::unexpected(not_understood());
+    TRY_ASSIGN(object, listed_object(element));
+    object.deleted = kind == "Version" && element.get("IsLatest", "") != "true";
+    StoredObject& known = objects.try_emplace(key.substr(prefix.size()), object).first->second;
+    known.bytes = object.bytes;
+    known.archived = known.archived && object.archived;
+    return {};
+  };
+  TRY(walk(kCurrentObjects, prefix, add));
+  if (old_versions_) TRY(walk(kAllVersions, prefix, add));
+  return objects;
+}
+
+Result<std::vector<std::string>> S3Store::folders() {
+  std::set<std::string> names;
+  const auto add = [&](const std::string& kind, const Xml& element) -> Result<void> {
+    if (kind != "CommonPrefixes") return {};
+    std::string path = element.get("Prefix", "");
+    if (!path.starts_with(options_.prefix) || !path.ends_with('/')) return {};
+    path.pop_back();
+    names.insert(path.substr(std::min(path.size(), options_.prefix.size())));
+    return {};
+  };
+  TRY(walk(kCurrentObjects, options_.prefix, add));
+  if (old_versions_) TRY(walk(kAllVersions, options_.prefix, add));
+  return std::vector<std::string>(names.begin(), names.end());
+}
+
+Result<StoredObject> S3Store::find(const std::string& name) {
+  TRY(send({.method = "HEAD", .name = name}));
+  const auto bytes = whole_number(header("Content-Length"));
+  const auto written = http_time(header("Last-Modified"));
+  if (!bytes || !written) return std::unexpected(not_understood());
+  return StoredObject{.bytes = *bytes,
+                      .written = *written,
+                      .archived = is_archive_class(header("x-amz-storage-class"))};
+}
+
+Result<std::vector<std::byte>> S3Store::get(const std::string& name) {
+  return send({.method = "GET", .name = name});
+}
+
+Result<void> S3Store::put(const std::string& name, Bytes bytes) {
+  const std::string md5 = digest("MD5", bytes);
+  // After a lost reply the same bytes are written again, which does no harm.
+  TRY(send({.method = "PUT", .name = name, .body = bytes, .md5 = md5}));
+  const std::string version = header("x-amz-version-id");
+  versioned_ = versioned_ || (!version.empty() && version != "null");
+  expires_ = expires_ || !header("x-amz-expiration").empty();
+  if (header("ETag").contains(as_hex(md5))) return {};
+  // With some kinds of encryption the tag is not the MD5.
+  TRY_ASSIGN(kept, get(name));
+  if (std::ranges::equal(kept, bytes)) return {};
+  return fail(Errc::kIo, place(name) + " has other bytes than were written");
+}
+
+Result<void> S3Store::remove(const std::string& name) {
+  const auto removed = send({.method = "DELETE", .name = name});
+  if (removed || removed.error().code() == Errc::kNotFound) return {};
+  return std::unexpected(removed.error());
+}
+
+Result<TimeUs> S3Store::now() {
+  TRY_ASSIGN(body, send({.method = "GET",
+                         .query = "delimiter=%2F&list-type=2&max-keys=1&prefix=" +
+                                  escaped(options_.prefix)}));
+  const auto time = http_time(header("Date"));
+  if (time && parse_xml(body).count("ListBucketResult") > 0) return *time;
+  return std::unexpected(not_understood());
+}
+
+Result<Xml> S3Store::bucket_setting(const std::string& name) {
+  const auto body = send({.method = "GET", .query = name + "="});
+  if (body) return parse_xml(*body);
+  const Errc code = body.error().code();
+  if (code == Errc::kProtocol || code == Errc::kIo) return Xml();
+  return std::unexpected(body.error());
+}
+
+// A key that may not read these settings gets only the warning that follows from its writes.
+std::vector<std::string> S3Store::lifecycle_warnings() {
+  std::vector<std::string> warnings;
+  const auto warn = [&](std::string_view rule, std::string_view harm) {
+    warnings.push_back(fmt::format(
+        "{} of the bucket {}, but a restore also needs the old objects that a backup reuses; "
+        "exclude {} from it",
+        rule, harm, place("")));
+  };
+  const Xml lifecycle = bucket_setting("lifecycle").value_or(Xml());
+  for (const auto& [kind, rule] : child_of(lifecycle, "LifecycleConfiguration")) {
+    const std::string_view harm = harm_of_rule(rule, options_.prefix);
+    if (!harm.empty()) warn(fmt::format("the lifecycle rule '{}'", rule.get("ID", "")), harm);
+  }
+  if (warnings.empty() && expires_) warn("a lifecycle rule", "deletes objects by age");
+  return warnings;
+}
+
+Result<StorePolicy> S3Store::policy() {
+  constexpr TimeUs kDayUs = TimeUs{24} * 3600 * 1'000'000;
+  StorePolicy policy{.warnings = lifecycle_warnings()};
+  // Object Lock requires versioning.
+  if (!versioned_) return policy;
+  const auto setting = bucket_setting("object-lock");
+  if (!setting) {
+    if (setting.error().code() == Errc::kCancelled) return std::unexpected(setting.error());
+    policy.warnings.push_back(fmt::format(
+        "the Object Lock settings of the bucket cannot be read, so no locks are extended: {}. The "
+        "key needs s3:GetBucketObjectLockConfiguration",
+        setting.error().message()));
+    return policy;
+  }
+  const Xml rule = child_of(*setting, "ObjectLockConfiguration.Rule.DefaultRetention");
+  const TimeUs days = rule.get("Days", TimeUs{0}) + 366 * rule.get("Years", TimeUs{0});
+  lock_mode_ = rule.get("Mode", "");
+  if (days > 0) policy.lock_us = days * kDayUs;
+  return policy;
+}
+
+Result<void> S3Store::lock(const std::string& name, TimeUs until) {
+  constexpr TimeUs kSecondUs = 1'000'000;
+  TRY(send({.method = "HEAD", .name = name}));
+  const auto current = parse_calendar_time(header("x-amz-object-lock-retain-until-date"));
+  if (current && *current >= until) return {};
+  // The mode of an active lock cannot be changed.
+  const std::string mode = header("x-amz-object-lock-mode");
+  const bool is_active = current && *current > http_time(header("Date")).value_or(0);
+  const std::string text =
+      fmt::format(R"(<Retention xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Mode>{}</Mode>)"
+                  "<RetainUntilDate>{}</RetainUntilDate></Retention>",
+                  is_active ? mode : lock_mode_,
+                  rfc3339((until + kSecondUs - 1) / kSecondUs * kSecondUs, Zone::kUtc));
+  const Bytes body = std::as_bytes(std::span(text));
+  TRY(send({.method = "PUT",
+            .name = name,
+            .query = "retention=",
+            .body = body,
+            .md5 = digest("MD5", body)}));
+  return {};
+}
+
+Result<void> S3Store::include_old_versions() {
+  const auto body = send(
+      {.method = "GET", .query = "max-keys=1&prefix=" + escaped(options_.prefix) + "&versions="});
+  old_versions_ = body && parse_xml(*body).count(kAllVersions.root) > 0;
+  // Other errors mean that the store has no versions.
+  if (body || body.error().code() == Errc::kProtocol || body.error().code() == Errc::kIo) return {};
+  return fail(body.error().code(),
+              fmt::format("deleted backups cannot be looked for: {}. In a bucket with versioning "
+                          "the key needs s3:ListBucketVersions and s3:GetObjectVersion",
+                          body.error().message()));
+}
+
+S3Store::OldVersion S3Store::get_old_version(const std::string& name,
+                                             const std::function<bool(Bytes)>& is_intact) {
+  if (!old_versions_) return std::nullopt;
+  const std::string key = options_.prefix + name;
+  std::vector<std::string> ids;
+  TRY(walk(kAllVersions, key, [&](const std::string& kind, const Xml& element) -> Result<void> {
+    if (kind == "Version" && element.get("Key", "") == key &&
+        element.get("IsLatest", "") != "true") {
+      ids.push_back(element.get("VersionId", ""));
+    }
+    return {};
+  }));
+  std::optional<Error> unreadable;
+  // The oldest first: an attacker can only add newer ones.
+  for (const std::string& id : ids | std::views::reverse) {
+    auto bytes = send({.method = "GET", .name = name, .query = "versionId=" + escaped(id)});
+    if (bytes && is_intact(*bytes)) return *std::move(bytes);
+    if (!bytes && !unreadable) unreadable = bytes.error();
+  }
+  if (unreadable) return std::unexpected(*unreadable);
+  return std::nullopt;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<BackupStore>> open_s3_store(S3Options options,
+                                                   const std::atomic<bool>& stop) {
+  auto store = std::make_unique<S3Store>(std::move(options), stop);
+  TRY(store->now());
+  return store;
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,37 @@
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <string>
+
+#include "raft/base/error.h"
+#include "storage/object/object_store.h"
+
+namespace lignum::storage {
+
+struct S3Options {
+  std::string bucket;
+  // Empty, or a path with "/" at its end.
+  std::string prefix;
+  // "https://host:port". Empty: Amazon's, for the region.
+  std::string endpoint;
+  std::string region;
+  std::string key_id;
+  std::string secret;
+  // Of temporary credentials. May be empty.
+  std::string session_token;
+  // A PEM file with the authorities to trust. Empty: those of the system.
+  std::string authorities;
+};
+
+// Opens a store in a bucket of Amazon S3, or of another server with its protocol. Makes one
+// request, so a missing bucket (kNotFound) and wrong credentials (kPermissionDenied) are reported
+// here.
+//
+// Requests are signed by libcurl (Signature Version 4). One that gets no reply, or a reply that
+// says to try again, is repeated for about half a minute; then it fails with kUnavailable. When
+// `stop` becomes true, requests end with kCancelled within a second. It must outlive the store.
+[[nodiscard]] Result<std::unique_ptr<BackupStore>> open_s3_store(S3Options options,
+                                                                 const std::atomic<bool>& stop);
+
+}  // namespace lignum::storage

@@ -1,0 +1,185 @@
+#include "storage/object/store_url.h"
+
+#include <algorithm>
+#include <atomic>
+#include <cctype>
+#include <cstddef>
+#include <cstdlib>
+#include <expected>
+#include <filesystem>
+#include <fstream>
+#include <initializer_list>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include <fmt/format.h>
+#include "raft/base/error.h"
+#include "storage/object/directory_store.h"
+#include "storage/object/object_store.h"
+#include "storage/object/s3_store.h"
+
+namespace lignum::storage {
+
+namespace {
+
+constexpr std::string_view kFileScheme = "file://";
+constexpr std::string_view kS3Scheme = "s3://";
+
+using Variables = std::map<std::string, std::string>;
+
+std::string from_environment(const char* name) {
+  const char* const value = std::getenv(name);  // NOLINT(concurrency-mt-unsafe): see the header
+  return value == nullptr ? "" : value;
+}
+
+bool has_only(std::string_view text, std::string_view signs) {
+  return std::ranges::all_of(
+      text, [signs](char c) { return (c > 0 && std::isalnum(c) != 0) || signs.contains(c); });
+}
+
+std::string_view trimmed(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
+  return text.substr(0, text.find_last_not_of(" \t\r") + 1);
+}
+
+// Lines NAME=VALUE, as a shell and systemd read them. A missing file has none.
+Result<Variables> read_variables(const std::string& path) {
+  namespace fs = std::filesystem;
+  std::error_code error;
+  const fs::file_status status = fs::status(path, error);
+  if (status.type() == fs::file_type::not_found) return Variables();
+  std::ifstream in(path);
+  if (!in) {
+    return fail(
+        Errc::kPermissionDenied,
+        fmt::format("this user cannot read {}; use sudo, or set the variables AWS_*", path));
+  }
+  if ((status.permissions() & fs::perms::others_read) != fs::perms::none) {
+    return fail(Errc::kPermissionDenied,
+                fmt::format("everybody can read the keys in {0}; run: chmod 600 {0}", path));
+  }
+  Variables variables;
+  std::string whole;
+  for (int number = 1; std::getline(in, whole); ++number) {
+    std::string_view line = trimmed(whole);
+    if (line.empty() || line.starts_with('#')) continue;
+    if (line.starts_with("export ")) line.remove_prefix(line.find(' '));
+    const std::size_t equals = line.find('=');
+    if (equals == std::string_view::npos) {
+      return fail(Errc::kInvalidArgument, fmt::format("{}:{}: write NAME=VALUE", path, number));
+    }
+    std::string_view value = trimmed(line.substr(equals + 1));
+    if (value.size() >= 2 && value.front() == value.back() &&
+        (value[0] == '"' || value[0] == '\'')) {
+      value = value.substr(1, value.size() - 2);
+    }
+    variables[std::string(trimmed(line.substr(0, equals)))] = value;
+  }
+  return variables;
+}
+
+// Where the store is. The environment wins over the file.
+Result<void> add_server(S3Options& options, Variables& file) {
+  const auto first_of = [&file](std::initializer_list<const char*> names) -> std::string {
+    for (const char* const name : names) {
+      if (std::string value = from_environment(name); !value.empty()) return value;
+    }
+    for (const char* const name : names) {
+      if (!file[name].empty()) return file[name];
+    }
+    return {};
+  };
+  options.authorities = first_of({"AWS_CA_BUNDLE"});
+  options.region = first_of({"AWS_REGION", "AWS_DEFAULT_REGION"});
+  if (options.region.empty()) options.region = "us-east-1";
+  if (!has_only(options.region, "-_")) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("AWS_REGION: '{}' is no region, such as eu-central-1", options.region));
+  }
+  options.endpoint = first_of({"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"});
+  while (options.endpoint.ends_with('/')) options.endpoint.pop_back();
+  const std::string& endpoint = options.endpoint;
+  if (endpoint.empty() || endpoint.starts_with("https://") || endpoint.starts_with("http://"))
+    return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("AWS_ENDPOINT_URL: '{}' must begin with https:// or http://", endpoint));
+}
+
+Result<void> add_access(S3Options& options) {
+  std::string path = from_environment("LIGNUM_BACKUP_ENV");
+  if (path.empty()) path = "/etc/lignum/backup.env";
+  const bool has_key = !from_environment("AWS_ACCESS_KEY_ID").empty() ||
+                       !from_environment("AWS_SECRET_ACCESS_KEY").empty();
+  auto read = read_variables(path);
+  if (!read && !has_key) return std::unexpected(read.error());
+  Variables file = std::move(read).value_or(Variables());
+  // The three parts of the credentials come from one place.
+  const auto secret = [&](const char* name) {
+    return has_key ? from_environment(name) : file[name];
+  };
+  options.key_id = secret("AWS_ACCESS_KEY_ID");
+  options.secret = secret("AWS_SECRET_ACCESS_KEY");
+  options.session_token = secret("AWS_SESSION_TOKEN");
+  if (options.key_id.empty() || options.secret.empty()) {
+    return fail(Errc::kPermissionDenied,
+                fmt::format("S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both in the "
+                            "environment, or both in {}",
+                            path));
+  }
+  return add_server(options, file);
+}
+
+Result<S3Options> parse_s3_url(std::string_view url) {
+  url.remove_prefix(kS3Scheme.size());
+  while (url.ends_with('/')) url.remove_suffix(1);
+  const std::size_t slash = std::min(url.find('/'), url.size());
+  const std::string path = std::string(url.substr(slash)) + "/";
+  // Stores and versions of libcurl do not agree on how other characters are signed. The URL is not
+  // quoted: it may have a secret in it.
+  if (slash == 0 || !has_only(url, "-_./") || path.contains("//") || path.contains("/./") ||
+      path.contains("/../")) {
+    return fail(Errc::kInvalidArgument,
+                "write s3://BUCKET/PATH with letters, digits, '-', '_' and '.' only. The keys and "
+                "the server belong into the variables AWS_*");
+  }
+  S3Options options;
+  options.bucket = url.substr(0, slash);
+  options.prefix = path.substr(1);
+  return options;
+}
+
+}  // namespace
+
+Result<void> check_store_url(const std::string& url) {
+  if (url.starts_with(kS3Scheme)) {
+    TRY(parse_s3_url(url));
+    return {};
+  }
+  if (!url.empty() && (url.starts_with(kFileScheme) || !url.contains("://"))) return {};
+  return fail(Errc::kInvalidArgument,
+              "backups are in a directory, such as /mnt/backup, or in s3://BUCKET/PATH");
+}
+
+Result<std::unique_ptr<BackupStore>> open_store(const std::string& url,
+                                                const std::atomic<bool>& stop) {
+  TRY(check_store_url(url));
+  if (url.starts_with(kS3Scheme)) {
+    TRY_ASSIGN(options, parse_s3_url(url));
+    TRY(add_access(options));
+    return open_s3_store(std::move(options), stop);
+  }
+  const std::string path = url.starts_with(kFileScheme) ? url.substr(kFileScheme.size()) : url;
+  std::error_code error;
+  if (std::filesystem::is_directory(path, error)) return std::make_unique<DirectoryStore>(path);
+  if (error == std::errc::permission_denied) {
+    return fail(Errc::kPermissionDenied, fmt::format("{}: {}", path, error.message()));
+  }
+  return fail(Errc::kNotFound,
+              fmt::format("{} is not a directory; create it, or mount its disk", path));
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,48 @@
+#pragma once
+
+// Recognises the lines and the names of the log files that container runtimes write.
+//
+//     2026-12-19T10:00:00.123456789Z stdout F text                    containerd, CRI-O, Podman
+//     {"log":"text\n","stream":"stdout","time":"2026-12-19T10:..."}   Docker
+//
+// Both cut a line of the program after 16 KiB. Pure; may be called from any thread.
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "raft/base/types.h"
+
+namespace lignum::storage {
+
+// What the runtime adds to a line.
+struct ContainerMark {
+  // When the runtime got the line.
+  TimeUs time = 0;
+  bool from_stderr = false;
+  // Labels and the tag, if Docker is told to write them: a JSON object. Otherwise empty.
+  std::string attributes;
+};
+
+struct ContainerLine {
+  ContainerMark mark;
+  // What the program wrote, without the end of the line.
+  std::string text;
+  // The next line of the same output continues this one.
+  bool is_cut = false;
+};
+// Empty for all other lines.
+[[nodiscard]] std::optional<ContainerLine> read_container_line(std::string_view line);
+
+// Where a container runs in Kubernetes.
+struct ContainerPlace {
+  std::string_view space;  // the namespace
+  std::string_view pod;
+  std::string_view container;
+};
+// From the path of a log file: .../pods/NAMESPACE_POD_UID/CONTAINER/0.log, also after a rotation,
+// or
+// .../containers/POD_NAMESPACE_CONTAINER-ID.log. The result points into `path`.
+[[nodiscard]] std::optional<ContainerPlace> container_of(std::string_view path);
+
+}  // namespace lignum::storage

@@ -1,0 +1,115 @@
+#include "storage/parse/json_members.h"
+
+#include <fmt/format.h>
+
+#include <boost/json/object.hpp>
+#include <boost/json/parse.hpp>
+#include <boost/json/parse_options.hpp>
+#include <boost/json/string.hpp>
+#include <boost/json/value.hpp>
+#include <boost/system/error_code.hpp>
+#include <cstddef>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+
+namespace lignum::storage {
+
+namespace {
+
+namespace json = boost::json;
+
+// The bytes of the string at the front of `json`, with its quotes.
+std::string_view leading_string(std::string_view json) {
+  std::size_t end = 1;
+  while (json[end] != '"') end += json[end] == '\\' ? 2 : 1;
+  return json.substr(0, end + 1);
+}
+
+std::string characters_of(std::string_view quoted) {
+  if (quoted.find('\\') == std::string_view::npos) {
+    return std::string(quoted.substr(1, quoted.size() - 2));
+  }
+  const json::value read = json::parse(json::string_view(quoted.data(), quoted.size()), {},
+                                       {.allow_invalid_utf8 = true});
+  const json::string& text = read.as_string();
+  return {text.data(), text.size()};
+}
+
+std::string_view without_space(std::string_view json) {
+  constexpr std::string_view kSpace = " \t\r\n";
+  const std::size_t begin = json.find_first_not_of(kSpace);
+  return json.substr(begin, json.find_last_not_of(kSpace) + 1 - begin);
+}
+
+}  // namespace
+
+std::string JsonMember::text() const {
+  return is_text() ? characters_of(written) : std::string(written);
+}
+
+Result<json::object> parse_object(std::string_view text, JsonRules rules) {
+  boost::system::error_code error;
+  json::value parsed = json::parse(json::string_view(text.data(), text.size()), error, {},
+                                   {.allow_invalid_utf8 = !rules.strict});
+  json::object* object = error ? nullptr : parsed.if_object();
+  if (object == nullptr) {
+    return fail(Errc::kInvalidArgument,
+                error ? "not JSON: " + error.message() : std::string("not a JSON object"));
+  }
+  if (rules.strict) TRY(check_names_once(text));
+  return std::move(*object);
+}
+
+Result<void> check_names_once(std::string_view json) {
+  constexpr std::size_t kShownBytesMax = 256;
+  // Of the objects that are open, the innermost last.
+  std::vector<std::set<std::string>> names;
+  for (std::size_t at = 0; at < json.size(); ++at) {
+    if (json[at] == '{') names.emplace_back();
+    if (json[at] == '}') names.pop_back();
+    if (json[at] != '"') continue;
+    const std::string_view quoted = leading_string(json.substr(at));
+    at += quoted.size() - 1;
+    const std::size_t next = json.find_first_not_of(" \t\r\n", at + 1);
+    // A string with a colon behind it is a name.
+    if (next == std::string_view::npos || json[next] != ':') continue;
+    std::string name = characters_of(quoted);
+    if (names.back().insert(name).second) continue;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("an object has the member '{}' more than once; rename or remove one",
+                            name.substr(0, kShownBytesMax)));
+  }
+  return {};
+}
+
+std::vector<JsonMember> json_members(std::string_view object) {
+  std::vector<JsonMember> members;
+  std::string_view name;
+  std::size_t begin = 0;
+  std::size_t depth = 0;
+  for (std::size_t at = 0; at < object.size(); ++at) {
+    const char c = object[at];
+    if (c == '"') {
+      const std::string_view quoted = leading_string(object.substr(at));
+      if (begin == 0) name = quoted;
+      at += quoted.size() - 1;
+      continue;
+    }
+    if (c == ':' && depth == 1) begin = at + 1;
+    if ((c == ',' || c == '}') && depth == 1 && begin != 0) {
+      members.push_back({.name = characters_of(name),
+                         .written = without_space(object.substr(begin, at - begin))});
+      begin = 0;
+    }
+    if (c == '{' || c == '[') ++depth;
+    if (c == '}' || c == ']') --depth;
+  }
+  return members;
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,38 @@
+#pragma once
+
+// The members of a JSON object as they are written. A parsed object keeps only one of several
+// members with the same name, and its numbers lose digits.
+
+#include <boost/json/object.hpp>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+
+namespace lignum::storage {
+
+struct JsonMember {
+  std::string name;
+  // The value, without the space around it.
+  std::string_view written;
+
+  [[nodiscard]] bool is_text() const { return written.starts_with('"'); }
+  // The characters of a string; any other value as it is written.
+  [[nodiscard]] std::string text() const;
+};
+
+struct JsonRules {
+  // Refuse text that is not UTF-8, and objects in which a name occurs twice, at any depth.
+  bool strict = false;
+};
+// kInvalidArgument if `text` is not a JSON object; the message says why.
+[[nodiscard]] Result<boost::json::object> parse_object(std::string_view text, JsonRules rules);
+
+// kInvalidArgument names a member that an object has twice, at any depth. `json` must be valid.
+[[nodiscard]] Result<void> check_names_once(std::string_view json);
+
+// All members in their order, including repeated names. `object` must be a valid JSON object.
+[[nodiscard]] std::vector<JsonMember> json_members(std::string_view object);
+
+}  // namespace lignum::storage

@@ -1,0 +1,203 @@
+#include "storage/query/lexer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "raft/base/error.h"
+#include "storage/query/condition.h"
+#include "storage/query/unicode.h"
+
+namespace lignum::query {
+
+namespace {
+
+struct Spelling {
+  std::string_view text;
+  Operator meaning;
+};
+// Longer ones first.
+constexpr std::array<Spelling, 19> kOperators = {{{":!=", Operator::kIsNot},
+                                                  {":!~", Operator::kMatchesNot},
+                                                  {":=~", Operator::kMatches},
+                                                  {":>=", Operator::kAtLeast},
+                                                  {":<=", Operator::kAtMost},
+                                                  {":=", Operator::kIs},
+                                                  {":~", Operator::kMatches},
+                                                  {":>", Operator::kAbove},
+                                                  {":<", Operator::kBelow},
+                                                  {":", Operator::kHas},
+                                                  {"==", Operator::kIs},
+                                                  {"!=", Operator::kIsNot},
+                                                  {"!~", Operator::kMatchesNot},
+                                                  {"=~", Operator::kMatches},
+                                                  {">=", Operator::kAtLeast},
+                                                  {"<=", Operator::kAtMost},
+                                                  {"=", Operator::kIs},
+                                                  {">", Operator::kAbove},
+                                                  {"<", Operator::kBelow}}};
+
+bool is_space_at(std::string_view text, std::size_t at) { return space_bytes(text.substr(at)) > 0; }
+
+std::size_t after_space(std::string_view text, std::size_t at) {
+  while (const std::size_t bytes = space_bytes(text.substr(at))) at += bytes;
+  return at;
+}
+
+bool is_quote(char c) { return c == '"' || c == '\'' || c == '`'; }
+
+constexpr std::initializer_list<std::string_view> kConjunctions = {"AND", "and", "&&", "OR",
+                                                                   "or",  "||",  "NOT"};
+
+const Spelling* operator_at(std::string_view text) {
+  const auto* const found = std::ranges::find_if(
+      kOperators, [&](const Spelling& spelling) { return text.starts_with(spelling.text); });
+  return found == kOperators.end() ? nullptr : found;
+}
+
+}  // namespace
+
+bool is_bare_name(std::string_view text) {
+  const auto fits = [](char c) {
+    return in_a_word(c) || static_cast<unsigned char>(c) >= 0x80 || c == '@' || c == '$';
+  };
+  const auto continues = [&](char c) { return fits(c) || c == '.' || c == '-' || c == '/'; };
+  return !text.empty() && fits(text.front()) && (text.front() < '0' || text.front() > '9') &&
+         fits(text.back()) && std::ranges::all_of(text, continues);
+}
+
+bool Scanner::sees_space() const { return at_end() || is_space_at(text_, at_); }
+
+void Scanner::skip_space() { at_ = after_space(text_, at_); }
+
+bool Scanner::take(char c) {
+  const bool there = sees(c);
+  at_ += there ? 1 : 0;
+  return there;
+}
+
+bool Scanner::ends_word(std::size_t at) const {
+  return at == text_.size() || is_space_at(text_, at) || text_[at] == '(' || text_[at] == ')' ||
+         text_[at] == '"' || (in_braces_ && (text_[at] == ',' || text_[at] == '}'));
+}
+
+std::size_t Scanner::length_of(Words words, std::size_t at) const {
+  for (const std::string_view word : words) {
+    if (text_.substr(at).starts_with(word) && ends_word(at + word.size())) return word.size();
+  }
+  return 0;
+}
+
+bool Scanner::sees_word(Words words) {
+  skip_space();
+  return length_of(words, at_) > 0;
+}
+
+bool Scanner::take_word(Words words) {
+  skip_space();
+  const std::size_t length = length_of(words, at_);
+  at_ += length;
+  return length > 0;
+}
+
+std::optional<Scanner::Found> Scanner::comparator_at(std::size_t at) const {
+  const std::size_t begin = after_space(text_, at);
+  const Spelling* const found = operator_at(text_.substr(begin));
+  if (found == nullptr) return std::nullopt;
+  const std::size_t end = begin + found->text.size();
+  const std::size_t value = after_space(text_, end);
+  const bool has_value = value < text_.size() && text_[value] != ')' &&
+                         !(in_braces_ && ends_word(value) && text_[value] != '"') &&
+                         (value == end || length_of(kConjunctions, value) == 0);
+  // Not "listens on :8080".
+  if (!has_value || (begin > at && value == end)) return std::nullopt;
+  return Found{.comparator = {.meaning = found->meaning, .spaced = value > end}, .value = value};
+}
+
+std::optional<Comparator> Scanner::take_comparator() {
+  const auto found = comparator_at(at_);
+  if (!found) return std::nullopt;
+  at_ = found->value;
+  return found->comparator;
+}
+
+Result<Text> Scanner::left_side() {
+  if (is_quote(text_[at_])) return in_quotes();
+  std::size_t end = at_;
+  while (!ends_word(end)) ++end;
+  const std::string_view whole = text_.substr(at_, end - at_);
+  std::size_t length = 0;
+  while (length < whole.size() && operator_at(whole.substr(length)) == nullptr) ++length;
+  // Times, addresses and paths, such as 10:15, http://host/ and /cart?id=7, have no name in front.
+  // "error:" has no value.
+  const bool has_name = length < whole.size() && is_bare_name(whole.substr(0, length)) &&
+                        whole.find("://") == std::string_view::npos && comparator_at(at_ + length);
+  return bare(has_name ? at_ + length : end);
+}
+
+Result<Text> Scanner::right_side(std::size_t begin) {
+  if (sees_space() || sees(')')) {
+    return refuse(begin, "a pattern is missing after this, as in ~\"time.?out\"");
+  }
+  if (sees('(')) {
+    return refuse(
+        at_,
+        "a value comes here; alternatives are written (host:web1 OR host:web2), and text with "
+        "parentheses in it needs quotes around it");
+  }
+  if (is_quote(text_[at_])) return in_quotes();
+  std::size_t end = at_;
+  while (!ends_word(end)) ++end;
+  return bare(end);
+}
+
+Result<Text> Scanner::bare(std::size_t end) {
+  const std::size_t begin = std::exchange(at_, end);
+  if (sees('(') || sees('"')) {
+    return refuse(begin,
+                  "text with quotes or parentheses in it needs quotes around it, as in \"main()\" "
+                  "or 'say \"hi\"'");
+  }
+  return Text{
+      .begin = begin, .characters = std::string(text_.substr(begin, end - begin)), .bare = true};
+}
+
+// A backslash keeps the quote, or another backslash, from having a meaning. Before any other
+// character it stands for itself, because patterns have many.
+Result<Text> Scanner::in_quotes() {
+  const std::size_t begin = at_;
+  const char quote = text_[at_++];
+  Text text{.begin = begin};
+  for (; !at_end() && text_[at_] != quote; ++at_) {
+    const bool escapes = text_[at_] == '\\' && at_ + 1 < text_.size() &&
+                         (text_[at_ + 1] == quote || text_[at_ + 1] == '\\');
+    if (escapes) ++at_;
+    text.characters += text_[at_];
+  }
+  if (at_end()) return refuse(begin, "this quote is not closed");
+  ++at_;
+  return text;
+}
+
+std::unexpected<Error> Scanner::refuse(std::size_t place, std::string_view why) const {
+  constexpr std::size_t kShownMax = 30;
+  if (place == text_.size()) {
+    return fail(Errc::kInvalidArgument, fmt::format("at the end: {}", why));
+  }
+  const auto characters = std::ranges::count_if(text_.substr(0, place), [](char c) {
+    return (static_cast<unsigned char>(c) & 0xC0U) != 0x80U;
+  });
+  std::size_t end = place;
+  while (end < text_.size() && !is_space_at(text_, end) && end - place < kShownMax) ++end;
+  return fail(Errc::kInvalidArgument, fmt::format("character {} ('{}'): {}", characters + 1,
+                                                  text_.substr(place, end - place), why));
+}
+
+}  // namespace lignum::query

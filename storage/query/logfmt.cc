@@ -1,0 +1,83 @@
+#include "storage/query/logfmt.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "storage/parse/line_parser.h"
+#include "storage/query/json_text.h"
+
+namespace lignum::query {
+
+namespace {
+
+bool separates_tokens(char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; }
+
+bool is_in_names(char c) {
+  return (c >= 'a' && c <= 'z') || (c >= '@' && c <= 'Z') || (c >= '-' && c <= '9') || c == '_' ||
+         c == '$' || static_cast<unsigned char>(c) >= 0x80;
+}
+
+// Removes the longest prefix whose bytes satisfy `belongs`, and returns it.
+template <class Belongs>
+std::string_view take_while(std::string_view& text, Belongs belongs) {
+  const std::string_view taken(text.begin(), std::ranges::find_if_not(text, belongs));
+  text.remove_prefix(taken.size());
+  return taken;
+}
+
+std::string_view take_token(std::string_view& text) {
+  return take_while(text, [](char c) { return !separates_tokens(c); });
+}
+
+// `text` begins with a quote. Returns the position of the closing one, or text.size().
+std::size_t closing_quote(std::string_view text) {
+  std::size_t at = 1;
+  while (at < text.size() && text[at] != '"') at += text[at] == '\\' ? 2 : 1;
+  return std::min(at, text.size());
+}
+
+// Takes one token from the front of `text`. Returns nothing if it is not a pair.
+std::optional<LogfmtPair> take_pair(std::string_view& text, std::string& buffer) {
+  if (text.starts_with('"')) {
+    if (const std::size_t end = closing_quote(text); end < text.size()) {
+      text.remove_prefix(end + 1);
+      return std::nullopt;
+    }
+  }
+  const std::string_view name = take_while(text, is_in_names);
+  if (name.empty() || !text.starts_with('=') || text.starts_with("==")) {
+    take_token(text);
+    return std::nullopt;
+  }
+  text.remove_prefix(1);
+  if (!text.starts_with('"')) return LogfmtPair{.name = name, .value = take_token(text)};
+  const std::size_t end = closing_quote(text);
+  const std::string_view value = unescaped(text.substr(1, end - 1), buffer);
+  text.remove_prefix(std::min(end + 1, text.size()));
+  return LogfmtPair{.name = name, .value = value, .quoted = true};
+}
+
+}  // namespace
+
+bool any_logfmt_pair(std::string_view message,
+                     const std::function<bool(const LogfmtPair&)>& accept) {
+  if (message.starts_with('{') || !message.contains('=')) return false;
+  std::string plain;
+  if (storage::may_have_colors(message)) {
+    plain = storage::without_colors(message);
+    message = plain;
+  }
+  std::string buffer;
+  while (true) {
+    take_while(message, separates_tokens);
+    if (message.empty()) return false;
+    const auto pair = take_pair(message, buffer);
+    if (pair && accept(*pair)) return true;
+  }
+}
+
+}  // namespace lignum::query

@@ -1,0 +1,324 @@
+#include "storage/query/matching.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <boost/json/error.hpp>
+#include <boost/json/monotonic_resource.hpp>
+#include <boost/json/parse.hpp>
+#include <boost/json/parse_options.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
+#include <boost/system/error_code.hpp>
+#include <cstddef>
+#include <forward_list>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "raft/base/payload.h"
+#include "storage/format/level.h"
+#include "storage/format/read_record.h"
+#include "storage/format/record_fields.h"
+#include "storage/parse/line_parser.h"
+#include "storage/query/condition.h"
+#include "storage/query/json_text.h"
+#include "storage/query/labels.h"
+#include "storage/query/logfmt.h"
+#include "storage/query/match_guard.h"
+
+namespace lignum::query {
+
+namespace {
+
+namespace json = boost::json;
+
+std::string_view characters(Bytes bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+// A colour may begin in the middle of a word.
+bool holds_text(const Condition& condition, std::string_view text) {
+  if (condition.holds(text)) return true;
+  return text.contains('\x1b') && condition.holds(storage::without_colors(text));
+}
+
+bool has_escape_or_color(std::string_view text) {
+  return text.contains('\\') || text.contains('\x1b');
+}
+
+// The rest of `path` after the member `name`: "id" for user.id and user. Empty if that is all.
+// Null data if the path does not lead there.
+std::string_view path_below(std::string_view path, std::string_view name) {
+  if (path == name) return "";
+  const bool below =
+      path.size() > name.size() + 1 && path.starts_with(name) && path[name.size()] == '.';
+  return below ? path.substr(name.size() + 1) : std::string_view();
+}
+
+// Judges a value. Called for one after the other until it returns true.
+using Judge = std::function<bool(std::string_view value)>;
+
+std::string text_of(const json::value& value) {
+  if (const json::string* text = value.if_string()) return {text->data(), text->size()};
+  // Boost writes 1.5 as 1.5E0.
+  if (const double* number = value.if_double()) return fmt::format("{}", *number);
+  return json::serialize(value);
+}
+
+// `name` begins with kLabelPrefix.
+bool label_holds(const ReadRecord& record, std::string_view name, const Judge& judge) {
+  name.remove_prefix(kLabelPrefix.size());
+  const auto field = std::ranges::find_if(record.fields, [name](const FieldView& each) {
+    return each.name.size() + 1 >= name.size() && label_name(each.name) == name;
+  });
+  return field != record.fields.end() && judge(field->value);
+}
+
+bool holds_below(const json::value& value, std::string_view path, const Judge& judge) {
+  if (const json::array* elements = value.if_array()) {
+    return std::ranges::any_of(
+        *elements, [&](const json::value& element) { return holds_below(element, path, judge); });
+  }
+  if (path.empty()) return judge(text_of(value));
+  const json::object* members = value.if_object();
+  if (members == nullptr) return false;
+  return std::ranges::any_of(*members, [&](const json::key_value_pair& member) {
+    const auto rest = path_below(path, {member.key().data(), member.key().size()});
+    return rest.data() != nullptr && holds_below(member.value(), rest, judge);
+  });
+}
+
+void visit_members(const json::object& members, std::string& path, const ValueVisitor& visit);
+
+// The counterpart of holds_below(): visits all that some path leads to.
+void visit_below(const json::value& value, std::string& path, const ValueVisitor& visit) {
+  if (const json::array* elements = value.if_array()) {
+    for (const json::value& element : *elements) visit_below(element, path, visit);
+  } else if (const json::string* text = value.if_string()) {
+    visit(path, {text->data(), text->size()});
+  } else {
+    visit(path, text_of(value));
+  }
+  if (const json::object* members = value.if_object()) {
+    path += '.';
+    visit_members(*members, path, visit);
+    path.pop_back();
+  }
+}
+
+// `path` is empty, or ends with a dot.
+void visit_members(const json::object& members, std::string& path, const ValueVisitor& visit) {
+  const std::size_t outer = path.size();
+  for (const json::key_value_pair& member : members) {
+    path.append(member.key().data(), member.key().size());
+    visit_below(member.value(), path, visit);
+    path.resize(outer);
+  }
+}
+
+// Evaluates one record. Parses each JSON text in it once, and only if a name asks for it.
+class Evaluation {
+ public:
+  explicit Evaluation(const ReadRecord& record) : record_(record) {}
+
+  bool holds(const Node& node) {
+    if (!may_continue(record_.value.size() + record_.fields.size())) return false;
+    const auto child_holds = [this](const Node& child) { return holds(child); };
+    switch (node.kind) {
+      case Node::Kind::kAll:
+        return std::ranges::all_of(node.children, child_holds);
+      case Node::Kind::kAny:
+        return std::ranges::any_of(node.children, child_holds);
+      case Node::Kind::kNot:
+        return !holds(node.children.front());
+      case Node::Kind::kLevels:
+        return (level_bit(record_.level) & node.levels) != 0;
+      case Node::Kind::kTime:
+        return node.condition.holds(std::to_string(record_.event_time));
+      case Node::Kind::kText:
+        return any_text([&](std::string_view text) { return holds_text(node.condition, text); }) ||
+               holds_in_escaped_value(node.condition);
+      case Node::Kind::kField: {
+        bool is_there = false;
+        // Every record has a message, which may say msg="disk full" itself.
+        const bool is_message = node.name == "msg" || node.name == "message";
+        const bool found = any_value(node.name, [&](std::string_view value) {
+          is_there = true;
+          return node.condition.holds(value);
+        });
+        return found || (is_there && has_punctuated_value(node)) ||
+               ((is_message || !is_there) && node.written &&
+                any_text([&](std::string_view text) { return node.written->is_in(text); }));
+      }
+    }
+    return false;
+  }
+
+  // True if the judge says so for one of the values that `name` stands for.
+  bool any_value(std::string_view name, const Judge& judge) {
+    if (name == kLineName) return judge(characters(record_.value));
+    if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, judge);
+    if ((name == "msg" || name == "message") && judge(characters(record_.value))) return true;
+    if (name == "key" && record_.key && judge(characters(*record_.key))) return true;
+    for (const FieldView& field : record_.fields) {
+      const std::string_view rest = path_below(name, field.name);
+      if (rest.data() == nullptr) continue;
+      if (rest.empty() && judge(field.value)) return true;
+      if (any_in_json(field.value, rest, judge)) return true;
+    }
+    const std::string_view message = characters(record_.value);
+    if (message.starts_with('{')) return any_in_json(message, name, judge);
+    return any_pair([&](const LogfmtPair& pair) { return pair.name == name && judge(pair.value); });
+  }
+
+  // The counterpart of any_value(), for all names.
+  void each_value(const ValueVisitor& visit) {
+    visit("msg", characters(record_.value));
+    if (record_.key) visit("key", characters(*record_.key));
+    each_field_value(visit);
+  }
+
+ private:
+  // Visits the fields, and the members and pairs of the fields and of the message.
+  void each_field_value(const ValueVisitor& visit) {
+    const std::string_view message = characters(record_.value);
+    std::string path;
+    for (const FieldView& field : record_.fields) {
+      visit(field.name, field.value);
+      if (!field.value.starts_with('[') && !field.value.starts_with('{')) continue;
+      const json::value& value = parsed(field.value);
+      path = field.name;
+      if (value.is_array()) visit_below(value, path, visit);
+      if (value.is_object()) visit_members(value.get_object(), path += '.', visit);
+    }
+    any_pair([&](const LogfmtPair& pair) {
+      visit(pair.name, pair.value);
+      return false;
+    });
+    if (!message.starts_with('{') || !parsed(message).is_object()) return;
+    path.clear();
+    visit_members(parsed(message).get_object(), path, visit);
+  }
+
+  // A condition decodes one level of escapes. That is not enough for a member whose value has
+  // escapes or colours itself, such as a JSON line within a JSON string.
+  bool holds_in_escaped_value(const Condition& condition) {
+    const auto has_second_level = [](std::string_view text) {
+      const std::optional<std::string> decoded = with_strings_unescaped(text);
+      return decoded && has_escape_or_color(*decoded);
+    };
+    if (!condition.sees_through_escapes() || !any_text(has_second_level)) return false;
+    bool found = false;
+    each_field_value([&](std::string_view name, std::string_view value) {
+      found = found || (name != kPositionField && has_escape_or_color(value) &&
+                        holds_text(condition, value));
+    });
+    return found;
+  }
+
+  // Like any_logfmt_pair(). A field hides the pairs of its name: "cannot reach host=db1" says
+  // nothing about the host that wrote it.
+  bool any_pair(const std::function<bool(const LogfmtPair&)>& accept) {
+    return any_logfmt_pair(characters(record_.value), [&](const LogfmtPair& pair) {
+      if (!may_continue(record_.fields.size())) return true;
+      return std::ranges::find(record_.fields, pair.name, &FieldView::name) ==
+                 record_.fields.end() &&
+             accept(pair);
+    });
+  }
+
+  // In prose such as "failed for id=7, retrying" the value of the logfmt pair includes the comma.
+  bool has_punctuated_value(const Node& node) {
+    if (!node.written) return false;
+    const WrittenPair& written = *node.written;
+    return any_pair([&](const LogfmtPair& pair) {
+      return pair.name == node.name && !pair.quoted && written.is_punctuated_value(pair.value);
+    });
+  }
+
+  // True if the judge says so for the message, or for the value of a field.
+  template <class Holds>
+  bool any_text(const Holds& holds) {
+    return holds(characters(record_.value)) ||
+           std::ranges::any_of(record_.fields, [&](const FieldView& field) {
+             return holds(field.value) && field.name != kPositionField;
+           });
+  }
+
+  bool any_in_json(std::string_view text, std::string_view path, const Judge& judge) {
+    const char opening = text.empty() ? '\0' : text.front();
+    // An object itself is compared as the text that it is.
+    if (opening != '[' && (opening != '{' || path.empty())) return false;
+    if (!may_continue(text.size() + record_.fields.size())) return false;
+    const json::value& value = parsed(text);
+    return !value.is_null() && holds_below(value, path, judge);
+  }
+
+  // Null if it is no JSON.
+  const json::value& parsed(std::string_view text) {
+    for (const Parsed& known : parsed_) {
+      if (known.text.data() == text.data()) return known.value;
+    }
+    boost::system::error_code error;
+    json::parse_options options;
+    options.allow_invalid_utf8 = true;
+    options.max_depth = kJsonDepthMax;
+    const auto parse = [&](std::string_view source) {
+      return json::parse(json::string_view(source.data(), source.size()), error, &memory_, options);
+    };
+    json::value value = parse(text);
+    if (error == json::error::too_deep || (!error && may_have_long_number(text))) {
+      value = parse(with_excess_quoted(text));
+    }
+    return parsed_.emplace_front(text, error ? json::value() : std::move(value)).value;
+  }
+
+  struct Parsed {
+    Parsed(std::string_view of, json::value&& parsed) : text(of), value(std::move(parsed)) {}
+    std::string_view text;
+    json::value value;
+  };
+
+  const ReadRecord& record_;
+  json::monotonic_resource memory_;
+  // Allocates nothing while it is empty, and references to its elements stay valid.
+  std::forward_list<Parsed> parsed_;
+};
+
+}  // namespace
+
+bool matches(const Node& node, const ReadRecord& record) { return Evaluation(record).holds(node); }
+
+std::size_t matching_bytes(const ReadRecord& record) {
+  const auto bytes_for = [](std::string_view text) {
+    const bool may_be_json = text.starts_with('{') || text.starts_with('[');
+    // Other texts are copied to normalize them, and to remove escapes.
+    return may_be_json ? storage::parser_bytes(text) : 2 * text.size();
+  };
+  std::size_t bytes = bytes_for(characters(record.value));
+  for (const FieldView& field : record.fields) bytes += bytes_for(field.value);
+  return bytes;
+}
+
+std::optional<std::string> value_of(std::string_view name, const ReadRecord& record) {
+  std::optional<std::string> first;
+  Evaluation(record).any_value(name, [&](std::string_view value) {
+    first = value;
+    return true;
+  });
+  return first;
+}
+
+void each_value(const ReadRecord& record, const ValueVisitor& visit) {
+  Evaluation(record).each_value(visit);
+}
+
+bool is_listed(std::string_view name) {
+  if (name == kLineName || name.starts_with(kLabelPrefix)) return false;
+  return !name.empty() && !name.ends_with('.') && name != "msg" && name != "message";
+}
+
+}  // namespace lignum::query

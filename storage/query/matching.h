@@ -1,0 +1,42 @@
+#pragma once
+
+// Applies a query to records: which ones match, and which values a name stands for.
+
+#include <cstddef>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "storage/format/read_record.h"
+#include "storage/query/condition.h"
+
+namespace lignum::query {
+
+// True if the record matches. Takes time in proportion to the record's size and the query's.
+//
+// A name such as user.id stands for the fields of that name, for the member `id` in a field `user`
+// that has JSON text, and for the same member of a value that is a JSON object, or its logfmt pairs
+// of that name. The elements of a JSON array count each for itself. `msg` and `message` are the
+// value of the record, and `key` is its key. If there are several, one has to match.
+//
+// A text is looked for in the value of the record, and in the value of each field. A phrase
+// is found in every string that a name other than `key` stands for, however it is escaped.
+[[nodiscard]] bool matches(const Node& node, const ReadRecord& record);
+
+// An estimate of the temporary memory that the functions of this file need for the record.
+[[nodiscard]] std::size_t matching_bytes(const ReadRecord& record);
+
+// Returns the first value that the name stands for.
+[[nodiscard]] std::optional<std::string> value_of(std::string_view name, const ReadRecord& record);
+
+// Calls `visit` for every text of the record that a query can see, with the name that stands for
+// it. The message has the name "msg". The views are valid during the call.
+using ValueVisitor = std::function<void(std::string_view name, std::string_view value)>;
+void each_value(const ReadRecord& record, const ValueVisitor& visit);
+// True if each_value() gives this name exactly the values that it stands for in a query, and these
+// alone decide whether a record that has one matches. False for the message, for the empty name,
+// for names that end with a dot, and for those of labels.h.
+[[nodiscard]] bool is_listed(std::string_view name);
+
+}  // namespace lignum::query

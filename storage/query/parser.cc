@@ -1,0 +1,450 @@
+#include "storage/query/parser.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <iterator>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "storage/format/level.h"
+#include "storage/query/condition.h"
+#include "storage/query/lexer.h"
+#include "storage/query/phrase.h"
+#include "storage/query/query.h"
+
+namespace lignum::query {
+
+namespace {
+
+bool is_digit(char c) { return c >= '0' && c <= '9'; }
+
+Node joined(Node::Kind kind, std::vector<Node> parts) {
+  if (parts.size() == 1) return std::move(parts.front());
+  return {.kind = kind, .children = std::move(parts)};
+}
+
+Node negated(Node node) {
+  std::vector<Node> children;
+  children.push_back(std::move(node));
+  return {.kind = Node::Kind::kNot, .children = std::move(children)};
+}
+
+// host=web1 host=web2 means either: no record could have both.
+void merge_equalities(std::vector<Node>& parts) {
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (!parts[i].equality) continue;
+    std::vector<Node> same;
+    for (std::size_t j = parts.size(); j-- > i + 1;) {
+      if (!parts[j].equality || parts[j].name != parts[i].name) continue;
+      same.push_back(std::move(parts[j]));
+      parts.erase(parts.begin() + static_cast<std::ptrdiff_t>(j));
+    }
+    if (same.empty()) continue;
+    same.push_back(std::move(parts[i]));
+    parts[i] = joined(Node::Kind::kAny, std::move(same));
+  }
+}
+
+// Recursive descent over the text: any_of > all_of > one_of_all > term > comparison.
+class Parser {
+ public:
+  explicit Parser(std::string_view text) : in_(text), size_(text.size()) {}
+
+  Result<Node> run() {
+    if (size_ > Query::kBytesMax) {
+      return fail(Errc::kInvalidArgument, fmt::format("a query has at most {} bytes, this one {}",
+                                                      Query::kBytesMax, size_));
+    }
+    in_.skip_space();
+    if (in_.at_end()) return Node();
+    TRY_ASSIGN(root, any_of());
+    if (in_.at_end()) return root;
+    return in_.refuse(in_.place(), "this ')' closes nothing; to look for it write \")\"");
+  }
+
+ private:
+  Result<Node> any_of() {
+    std::vector<Node> parts;
+    do {
+      TRY_ASSIGN(part, all_of());
+      parts.push_back(std::move(part));
+    } while (in_.take_word({"OR", "or", "||"}));
+    return joined(Node::Kind::kAny, std::move(parts));
+  }
+
+  Result<Node> all_of() {
+    std::vector<Node> parts;
+    // Parts without an operator between them.
+    std::vector<Node> adjacent;
+    const auto close = [&] {
+      merge_equalities(adjacent);
+      std::ranges::move(adjacent, std::back_inserter(parts));
+      adjacent.clear();
+    };
+    while (true) {
+      TRY_ASSIGN(part, one_of_all());
+      adjacent.push_back(std::move(part));
+      if (in_.take_word({"AND", "and", "&&"})) {
+        close();
+        continue;
+      }
+      if (in_.at_end() || in_.sees(')') || in_.sees_word({"OR", "or", "||"})) break;
+    }
+    close();
+    return joined(Node::Kind::kAll, std::move(parts));
+  }
+
+  Result<Node> one_of_all() {
+    in_.skip_space();
+    const std::size_t begin = in_.place();
+    if (in_.sees_word({"not"})) {
+      return in_.refuse(begin,
+                        "write NOT to exclude something, or quotes to look for the word, as in "
+                        "\"not found\"");
+    }
+    bool excludes = in_.take_word({"NOT"});
+    const bool is_dash = in_.sees('-');
+    if (!excludes && (is_dash || in_.sees('!'))) {
+      in_.take(is_dash ? '-' : '!');
+      excludes = true;
+      if (!is_dash && in_.sees('=')) {
+        return in_.refuse(begin, "write -\"text\" to leave out records with a text");
+      }
+      if (in_.sees_space() || in_.sees('-') || in_.sees('!')) {
+        return in_.refuse(begin,
+                          "one '-' directly before a word excludes it, as in -debug; to look "
+                          "for a '-' write \"-\"");
+      }
+    }
+    TRY_ASSIGN(node, term());
+    return excludes ? negated(std::move(node)) : std::move(node);
+  }
+
+  Result<Node> term() {
+    in_.skip_space();
+    if (in_.at_end() || in_.sees(')') ||
+        in_.sees_word({"AND", "and", "&&", "OR", "or", "||", "NOT"})) {
+      return in_.refuse(in_.place(), "a word is missing here, as in 'timeout OR refused'");
+    }
+    const std::size_t begin = in_.place();
+    if (!in_.take('(')) return comparison();
+    if (++depth_ > Query::kDepthMax) {
+      return in_.refuse(begin, fmt::format("at most {} parentheses may be open", Query::kDepthMax));
+    }
+    TRY_ASSIGN(inner, any_of());
+    if (in_.at_end()) {
+      return in_.refuse(begin, "this '(' is not closed; to look for it write \"(\"");
+    }
+    in_.take(')');
+    --depth_;
+    return inner;
+  }
+
+  Result<Node> comparison() {
+    const std::size_t begin = in_.place();
+    if (in_.take('~')) {
+      TRY_ASSIGN(pattern, in_.right_side(begin));
+      return with_pattern({.kind = Node::Kind::kText}, pattern);
+    }
+    if (in_.sees('|')) return refuse_pipe();
+    if (in_.take('{')) return members(begin);
+    TRY_ASSIGN(name, in_.left_side());
+    const auto comparator = in_.take_comparator();
+    if (!comparator) {
+      // "SELECT * FROM users": any text is there.
+      const bool is_star = name.bare && name.characters == "*";
+      return is_star ? Node() : words({.kind = Node::Kind::kText}, name);
+    }
+    if (prefix_.empty() && name.characters == "level") {
+      TRY_ASSIGN(right, in_.right_side(begin));
+      return with_levels(comparator->meaning, right);
+    }
+    if (prefix_.empty() && name.characters == "_time") {
+      TRY_ASSIGN(right, in_.right_side(begin));
+      return with_time(comparator->meaning, right);
+    }
+    if (in_braces_ && in_.take('{')) return members_of(name.characters, begin);
+    TRY_ASSIGN(right, in_.right_side(begin));
+    if (in_.sees_word({"TO"}) && right.characters.starts_with('[')) {
+      return in_.refuse(right.begin, "a range of numbers is written like status:500..599");
+    }
+    if (name.characters == "_exists_") {
+      return Node{.kind = Node::Kind::kField, .name = right.characters};
+    }
+    return with_field(name, *comparator, right);
+  }
+
+  // All of {region="uk",status="500"}, as Loki writes it, or of JSON such as {"id":7}.
+  Result<Node> members(std::size_t begin) {
+    if (++depth_ > Query::kDepthMax) {
+      return in_.refuse(begin, fmt::format("at most {} braces may be open", Query::kDepthMax));
+    }
+    const bool is_outer = !std::exchange(in_braces_, true);
+    in_.set_in_braces(true);
+    std::vector<Node> parts;
+    do {
+      in_.skip_space();
+      if (in_.at_end() || in_.sees('}') || in_.sees(',')) break;
+      TRY_ASSIGN(part, comparison());
+      parts.push_back(std::move(part));
+      in_.skip_space();
+    } while (in_.take(','));
+    if (parts.empty() || !in_.take('}')) {
+      return in_.refuse(begin, "text with braces in it needs quotes around it, as in '{id}'");
+    }
+    if (is_outer) in_braces_ = false;
+    in_.set_in_braces(in_braces_);
+    --depth_;
+    return joined(Node::Kind::kAll, std::move(parts));
+  }
+
+  // {"user":{"id":7}} asks for user.id.
+  Result<Node> members_of(const std::string& name, std::size_t begin) {
+    const std::size_t outer = prefix_.size();
+    prefix_ += name + '.';
+    auto inner = members(begin);
+    prefix_.resize(outer);
+    return inner;
+  }
+
+  [[nodiscard]] std::unexpected<Error> refuse_pipe() {
+    const std::size_t begin = in_.place();
+    in_.take('|');
+    const bool is_filter = in_.sees('=') || in_.sees('~');
+    return in_.refuse(
+        begin, is_filter ? "there are no pipes; write only the text, as in \"connection refused\", "
+                           "or ~\"time.?out\" for a pattern"
+                         : "there are no pipes; 'logctl count' counts, members of JSON are found "
+                           "like user.id:7, and to look for a '|' write \"|\"");
+  }
+
+  // ---------------------------------------------------------------- meanings
+
+  // A comparison in prose, such as "error: timeout", is also looked for as the text that it is.
+  Result<Node> with_field(const Text& name, const Comparator& comparator, const Text& right) {
+    TRY_ASSIGN(node, field_condition(comparator.meaning, right));
+    node.name = prefix_ + name.characters;
+    node.value = right.characters;
+    const Operator meaning = comparator.meaning;
+    const bool compares_text =
+        meaning == Operator::kHas || meaning == Operator::kIs || meaning == Operator::kIsNot;
+    const bool is_pattern = right.bare && right.characters.contains('*');
+    // Programs put every name in quotes. JSON does, too.
+    const bool may_be_text = compares_text && (name.bare || meaning == Operator::kHas) &&
+                             !is_pattern && !right.characters.empty() && !name.characters.empty();
+    if (may_be_text && node.condition.range() == nullptr) {
+      const WrittenPair pair(
+          name.characters, right.characters,
+          meaning == Operator::kHas ? WrittenPair::Extent::kWords : WrittenPair::Extent::kWhole);
+      if (comparator.spaced) {
+        node = as_text_too(std::move(node), pair);
+      } else {
+        node.written = pair;
+      }
+    }
+    node.equality = meaning == Operator::kIs;
+    const bool excludes = meaning == Operator::kIsNot || meaning == Operator::kMatchesNot;
+    return excludes ? negated(std::move(node)) : std::move(node);
+  }
+
+  static Node as_text_too(Node field, const WrittenPair& pair) {
+    Node either{.kind = Node::Kind::kAny, .name = field.name};
+    either.children.push_back(std::move(field));
+    either.children.push_back({.kind = Node::Kind::kText, .condition = Condition::contains(pair)});
+    return either;
+  }
+
+  Result<Node> field_condition(Operator meaning, const Text& right) {
+    Node node{.kind = Node::Kind::kField};
+    switch (meaning) {
+      case Operator::kHas:
+        if (right.bare && right.characters == "*") return node;
+        if (auto range = number_range(right)) {
+          node.condition = Condition::within(std::move(*range));
+          return node;
+        }
+        return words(std::move(node), right);
+      case Operator::kIs:
+      case Operator::kIsNot: {
+        TRY_ASSIGN(condition, placed(right, Condition::equals(right.characters)));
+        node.condition = std::move(condition);
+        return node;
+      }
+      case Operator::kMatches:
+      case Operator::kMatchesNot: {
+        Text pattern = right;
+        // Patterns of Loki's labels match the whole value.
+        if (in_braces_) pattern.characters = fmt::format("^(?:{})$", right.characters);
+        return with_pattern(std::move(node), pattern);
+      }
+      case Operator::kAbove:
+      case Operator::kAtLeast:
+      case Operator::kBelow:
+      case Operator::kAtMost:
+        break;
+    }
+    Number number;
+    if (!read_number(right.characters, number)) {
+      return in_.refuse(right.begin,
+                        "only numbers can be compared, as in status:>=500; text with '<' or '>' in "
+                        "it needs quotes around it");
+    }
+    node.condition = Condition::within(side(meaning, number));
+    return node;
+  }
+
+  Result<Node> with_levels(Operator meaning, const Text& right) const {
+    constexpr std::string_view kHow =
+        "a level is written like level:error, level:>=warn or level:info..error";
+    const std::uint32_t every = level_range_mask(Level::kTrace, Level::kFatal4);
+    Node node{.kind = Node::Kind::kLevels, .levels = every};
+    if (right.characters == "*" && meaning == Operator::kHas) return node;
+    const std::string& name = right.characters;
+    const std::size_t dots = name.find("..");
+    const bool is_range = dots != std::string::npos;
+    const bool numbers = std::ranges::any_of(name, is_digit);
+    const auto from = parse_level_filter(is_range ? name : name + "..fatal");
+    const auto to = is_range ? from : parse_level_filter("trace.." + name);
+    const bool plain =
+        meaning == Operator::kHas || meaning == Operator::kIs || meaning == Operator::kIsNot;
+    if (numbers || !from || !to || meaning == Operator::kMatches ||
+        meaning == Operator::kMatchesNot || (is_range && !plain)) {
+      return in_.refuse(right.begin, kHow);
+    }
+    switch (meaning) {
+      case Operator::kAtLeast:
+        node.levels = *from;
+        break;
+      case Operator::kAbove:
+        node.levels = every & ~*to;
+        break;
+      case Operator::kAtMost:
+        node.levels = *to;
+        break;
+      case Operator::kBelow:
+        node.levels = every & ~*from;
+        break;
+      case Operator::kIsNot:
+        node.levels = ~(*from & *to);
+        break;
+      case Operator::kHas:
+      case Operator::kIs:
+      case Operator::kMatches:
+      case Operator::kMatchesNot:
+        node.levels = *from & *to;
+        break;
+    }
+    return meaning == Operator::kIs ? as_written_too(std::move(node), right) : std::move(node);
+  }
+
+  // level=error, as a logger writes it, also finds this text in records without a level.
+  static Node as_written_too(Node levels, const Text& right) {
+    const WrittenPair pair("level", right.characters, WrittenPair::Extent::kWhole);
+    Node in_text{.kind = Node::Kind::kAll};
+    in_text.children.push_back({.kind = Node::Kind::kLevels, .levels = level_bit(std::nullopt)});
+    in_text.children.push_back({.kind = Node::Kind::kText, .condition = Condition::contains(pair)});
+    Node either{.kind = Node::Kind::kAny, .equality = true};
+    either.children.push_back(std::move(levels));
+    either.children.push_back(std::move(in_text));
+    return either;
+  }
+
+  Result<Node> with_time(Operator meaning, const Text& right) const {
+    constexpr double kUsPerSecond = 1e6;
+    constexpr double kUsPerMs = 1e3;
+    const bool compares = meaning == Operator::kAbove || meaning == Operator::kAtLeast ||
+                          meaning == Operator::kBelow || meaning == Operator::kAtMost;
+    Number seconds;
+    if (!compares || !right.characters.starts_with('@') ||
+        !read_number(std::string_view(right.characters).substr(1), seconds)) {
+      return in_.refuse(right.begin,
+                        "a time is written in seconds since 1970, as in "
+                        "_time:>=@1700000000; --since and --until take other forms");
+    }
+    // Exact for whole milliseconds.
+    const double ms = std::round(seconds.rounded * kUsPerSecond) / kUsPerMs;
+    return Node{.kind = Node::Kind::kTime,
+                .condition = Condition::within(side(meaning, {.rounded = ms}))};
+  }
+
+  static NumberRange side(Operator meaning, const Number& number) {
+    NumberRange range;
+    const bool upwards = meaning == Operator::kAbove || meaning == Operator::kAtLeast;
+    (upwards ? range.low : range.high) = {
+        .rounded = number.rounded,
+        .digits = std::string(number.digits),
+        .excluded = meaning == Operator::kAbove || meaning == Operator::kBelow};
+    return range;
+  }
+
+  // 500..599
+  static std::optional<NumberRange> number_range(const Text& right) {
+    const std::string_view text = right.characters;
+    const std::size_t dots = text.find("..");
+    Number low;
+    Number high;
+    if (!right.bare || dots == std::string_view::npos || !read_number(text.substr(0, dots), low) ||
+        !read_number(text.substr(dots + 2), high)) {
+      return std::nullopt;
+    }
+    return NumberRange{.low = {.rounded = low.rounded, .digits = std::string(low.digits)},
+                       .high = {.rounded = high.rounded, .digits = std::string(high.digits)}};
+  }
+
+  Result<Node> words(Node node, const Text& text) {
+    node.value = text.characters;
+    Phrase phrase(text.characters, text.bare ? Phrase::Kind::kWildcard : Phrase::Kind::kWords);
+    if (phrase.empty()) {
+      return in_.refuse(text.begin,
+                        "this matches every text; records with a field are found with "
+                        "host:*, those without it with -host:*");
+    }
+    TRY_ASSIGN(condition, placed(text, Condition::contains(std::move(phrase))));
+    node.condition = std::move(condition);
+    return node;
+  }
+
+  Result<Node> with_pattern(Node node, const Text& text) {
+    TRY_ASSIGN(condition, placed(text, Condition::pattern(text.characters)));
+    node.condition = std::move(condition);
+    return node;
+  }
+
+  // Adds the place to the error of a pattern, and counts it.
+  Result<Condition> placed(const Text& text, Result<Condition> condition) {
+    if (!condition) {
+      return in_.refuse(text.begin,
+                        "this is not a regular expression: " + condition.error().message());
+    }
+    if (condition->is_pattern() && ++patterns_ > Query::kPatternsMax) {
+      return in_.refuse(
+          text.begin, fmt::format("a query has at most {} words and patterns; one pattern can hold "
+                                  "several, as in host:~\"^(web1|web2)$\"",
+                                  Query::kPatternsMax));
+    }
+    return condition;
+  }
+
+  Scanner in_;
+  std::size_t size_ = 0;
+  std::size_t depth_ = 0;
+  std::size_t patterns_ = 0;
+  bool in_braces_ = false;
+  // In braces: the names of the members around it, each with a '.'.
+  std::string prefix_;
+};
+
+}  // namespace
+
+Result<Node> parse(std::string_view text) { return Parser(text).run(); }
+
+}  // namespace lignum::query

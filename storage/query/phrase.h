@@ -1,0 +1,93 @@
+#pragma once
+
+// Literal text that a query looks for, compared by the Unicode rules of unicode.h.
+//
+// is_in() also looks at with_strings_unescaped() of the text; find_all() does not.
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "storage/query/tokenizer.h"
+#include "storage/query/unicode.h"
+
+namespace lignum::query {
+
+// Returns the texts before, between and after the stars. There is at least one.
+[[nodiscard]] std::vector<std::string> split_at_stars(std::string_view text);
+
+// A word, a phrase or a substring, with smart case. Immutable; may be used by several threads.
+class Phrase {
+ public:
+  enum class Kind : std::uint8_t {
+    kWords,     // begins and ends at word boundaries
+    kWildcard,  // the same, and a '*' stands for any text without white space
+    kAnywhere,  // needs no boundaries
+  };
+  Phrase(std::string_view text, Kind kind);
+
+  // True if nothing but wildcards and invisible characters is left to look for.
+  [[nodiscard]] bool empty() const { return parts_.empty(); }
+  [[nodiscard]] bool is_in(std::string_view text) const;
+  // Returns the matches in ascending order, as positions in `text`.
+  [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
+  // Words of every text with a match. May be empty.
+  [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
+  // The longest_piece() of what is looked for.
+  [[nodiscard]] std::string piece() const;
+
+ private:
+  // `text` is normalized in both.
+  [[nodiscard]] std::optional<Span> find(std::string_view text, std::size_t from) const;
+  // Matches all parts but the first within `within`. Returns the end of the match.
+  [[nodiscard]] std::optional<std::size_t> find_rest(std::string_view text, Span within) const;
+
+  Case letters_;
+  // Normalized and not empty. A wildcard stands between each two.
+  std::vector<std::string> parts_;
+  // No boundary is required there.
+  bool open_start_ = false;
+  bool open_end_ = false;
+  std::vector<Word> needles_;
+};
+
+// A name with its value in a text, as loggers write them: id=7, id: "7" or "id":7.
+//
+// The name and the value begin and end where words do. Immutable; may be used by several threads.
+class WrittenPair {
+ public:
+  // Whether more of the value may follow: web1 is a word of web1.example.com, but not all of it.
+  enum class Extent : std::uint8_t { kWords, kWhole };
+
+  // Neither text is empty. The case has to be the same for kWhole, or if there is a capital letter.
+  WrittenPair(std::string_view name, std::string_view value, Extent extent);
+
+  [[nodiscard]] bool is_in(std::string_view text) const;
+  // Returns the pairs in ascending order, as positions in `text`.
+  [[nodiscard]] std::vector<Span> find_all(std::string_view text) const;
+  // True if the extent is kWhole and `token` is the value with the punctuation of prose: 7, or '7'.
+  [[nodiscard]] bool is_punctuated_value(std::string_view token) const;
+  // Words of every text that has the pair.
+  [[nodiscard]] const std::vector<Word>& needles() const { return needles_; }
+  // The longest_piece() of the value.
+  [[nodiscard]] std::string piece() const { return longest_piece(value_); }
+
+ private:
+  // `text` is normalized in both.
+  [[nodiscard]] std::optional<Span> find(std::string_view text, std::size_t from) const;
+  // Returns the end of the value if it follows the name that ends at `at`.
+  [[nodiscard]] std::optional<std::size_t> value_after(std::string_view text, std::size_t at) const;
+
+  Extent extent_;
+  Case letters_;
+  // Both are normalized.
+  std::string name_;
+  std::string value_;
+  std::string written_value_;
+  std::vector<Word> needles_;
+};
+
+}  // namespace lignum::query

@@ -1,0 +1,208 @@
+#include "storage/query/query.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "storage/format/read_record.h"
+#include "storage/query/condition.h"
+#include "storage/query/labels.h"
+#include "storage/query/matching.h"
+#include "storage/query/parser.h"
+#include "storage/query/tokenizer.h"
+
+namespace lignum::query {
+
+namespace {
+
+constexpr std::uint32_t kAllLevels = 0xFFFFFFFFU;
+
+// Records with a level outside of `possible` never match; those with one in `certain` always do.
+struct LevelBounds {
+  std::uint32_t possible = kAllLevels;
+  std::uint32_t certain = 0;
+};
+
+LevelBounds levels_of(const Node& node) {
+  switch (node.kind) {
+    case Node::Kind::kLevels:
+      return {.possible = node.levels, .certain = node.levels};
+    case Node::Kind::kNot: {
+      const LevelBounds child = levels_of(node.children.front());
+      return {.possible = ~child.certain, .certain = ~child.possible};
+    }
+    case Node::Kind::kAll: {
+      LevelBounds all{.possible = kAllLevels, .certain = kAllLevels};
+      for (const Node& child : node.children) {
+        const LevelBounds bounds = levels_of(child);
+        all.possible &= bounds.possible;
+        all.certain &= bounds.certain;
+      }
+      return all;
+    }
+    case Node::Kind::kAny: {
+      LevelBounds any{.possible = 0, .certain = 0};
+      for (const Node& child : node.children) {
+        const LevelBounds bounds = levels_of(child);
+        any.possible |= bounds.possible;
+        any.certain |= bounds.certain;
+      }
+      return any;
+    }
+    case Node::Kind::kTime:
+    case Node::Kind::kText:
+    case Node::Kind::kField:
+      return {};
+  }
+  return {};
+}
+
+Share share_of_times(const NumberRange& range, const BatchFacts& batch) {
+  const Number earliest{.rounded = static_cast<double>(batch.earliest)};
+  const Number latest{.rounded = static_cast<double>(batch.latest)};
+  if (latest.rounded < range.low.rounded || earliest.rounded > range.high.rounded) {
+    return Share::kNone;
+  }
+  if (range.contains(earliest) && range.contains(latest)) return Share::kAll;
+  return batch.earliest == batch.latest ? Share::kNone : Share::kUnknown;
+}
+
+void collect_highlights(const Node& node, std::vector<Condition>& conditions) {
+  if (node.kind == Node::Kind::kNot) return;
+  const bool in_value =
+      node.kind == Node::Kind::kText ||
+      (node.kind == Node::Kind::kField && (node.name == "msg" || node.name == "message"));
+  if (in_value) conditions.push_back(node.condition);
+  for (const Node& child : node.children) collect_highlights(child, conditions);
+}
+
+// 07:23 or 2026-12-22, and what follows.
+bool begins_like_a_time(std::string_view text) {
+  const auto like = [text](std::string_view form) {
+    return text.size() >= form.size() &&
+           std::ranges::equal(form, text.substr(0, form.size()), [](char wanted, char c) {
+             return wanted == '0' ? c >= '0' && c <= '9' : c == wanted;
+           });
+  };
+  return like("00:00") || like("0:00") || like("0000-00-00");
+}
+
+void collect_fields(const Node& node, bool excluded, std::vector<AskedField>& fields) {
+  const bool may_be_missing = excluded && node.condition.is_anything();
+  const bool is_field = node.kind == Node::Kind::kField && node.name != "msg" &&
+                        node.name != "message" && node.name != "key" && node.name != kLineName;
+  if (is_field && !may_be_missing) {
+    fields.push_back(
+        {.name = node.name, .value = node.value, .excluded = excluded, .equality = node.equality});
+  }
+  if (node.kind == Node::Kind::kText && !excluded && begins_like_a_time(node.value)) {
+    fields.push_back({.name = "_time", .value = node.value});
+  }
+  for (const Node& child : node.children) {
+    collect_fields(child, excluded != (node.kind == Node::Kind::kNot), fields);
+  }
+}
+
+}  // namespace
+
+bool WordFacts::may_have_all(const std::vector<Word>& words) const {
+  return std::ranges::all_of(words, [this](Word word) { return may_have(word); });
+}
+
+Share share_of(const Node& node, const BatchFacts& batch) {
+  switch (node.kind) {
+    case Node::Kind::kLevels:
+      if ((batch.levels & node.levels) == 0) return Share::kNone;
+      return (batch.levels & ~node.levels) == 0 ? Share::kAll : Share::kUnknown;
+    case Node::Kind::kTime:
+      return share_of_times(*node.condition.range(), batch);
+    case Node::Kind::kNot:
+      return opposite(share_of(node.children.front(), batch));
+    case Node::Kind::kAll:
+    case Node::Kind::kAny: {
+      // One child decides, or all of them agree.
+      const Share deciding = node.kind == Node::Kind::kAll ? Share::kNone : Share::kAll;
+      Share share = opposite(deciding);
+      for (const Node& child : node.children) {
+        const Share part = share_of(child, batch);
+        if (part == deciding) return deciding;
+        if (part == Share::kUnknown) share = part;
+      }
+      return share;
+    }
+    case Node::Kind::kText:
+    case Node::Kind::kField:
+      break;
+  }
+  const bool may_match = batch.words == nullptr ||
+                         batch.words->may_have_all(node.condition.needles()) ||
+                         (node.written && batch.words->may_have_all(node.written->needles()));
+  return may_match ? Share::kUnknown : Share::kNone;
+}
+
+Query::Query(Node root, std::string_view text)
+    : parsed_(std::make_shared<const Parsed>(std::move(root), std::string(text))) {
+  const LevelBounds bounds = levels_of(parsed_->root);
+  levels_ = bounds.possible;
+  only_levels_ = bounds.possible == bounds.certain;
+}
+
+Result<Query> Query::parse(std::string_view text) {
+  TRY_ASSIGN(root, query::parse(text));
+  return Query(std::move(root), text);
+}
+
+std::size_t regex_parser_bytes(std::string_view pattern) {
+  constexpr std::size_t kBytesPerCharacter = 256;
+  // \pL is a list of 600 ranges.
+  constexpr std::size_t kClassBytes = std::size_t{8} << 10;
+  std::size_t bytes = pattern.size() * kBytesPerCharacter;
+  for (std::size_t at = 1; at < pattern.size(); ++at) {
+    if (pattern[at - 1] == '\\' && (pattern[at] == 'p' || pattern[at] == 'P')) bytes += kClassBytes;
+  }
+  return bytes;
+}
+
+std::size_t Query::memory_bound(std::string_view text) {
+  text = text.substr(0, kBytesMax);
+  // Each operator for a regular expression has a tilde.
+  const auto patterns = static_cast<std::size_t>(std::ranges::count(text, '~'));
+  return regex_parser_bytes(text) + std::min(patterns, kPatternsMax + 1) * kPatternBytesMax;
+}
+
+bool Query::matches(const ReadRecord& record) const {
+  return query::matches(parsed_->root, record);
+}
+
+Share Query::share_of(const BatchFacts& batch) const {
+  return query::share_of(parsed_->root, batch);
+}
+
+std::vector<AskedField> Query::asked_fields() const {
+  std::vector<AskedField> fields;
+  collect_fields(parsed_->root, false, fields);
+  return fields;
+}
+
+std::vector<Condition> Query::highlights() const {
+  std::vector<Condition> conditions;
+  collect_highlights(parsed_->root, conditions);
+  return conditions;
+}
+
+std::string quoted(std::string_view text) {
+  std::string out = "\"";
+  for (const char c : text) {
+    if (c == '"' || c == '\\') out += '\\';
+    out += c;
+  }
+  return out + '"';
+}
+
+}  // namespace lignum::query

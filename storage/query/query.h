@@ -1,0 +1,116 @@
+#pragma once
+
+// The query language: which records somebody wants to see. docs/query.md describes it.
+//
+//     const auto query = query::Query::parse("level:>=warn host:web1 -debug");
+//     if (query->matches(record)) ...
+//
+// The command line and the nodes use the same library, so a query means the same everywhere.
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/read_record.h"
+#include "storage/query/condition.h"
+#include "storage/query/tokenizer.h"
+
+namespace lignum::query {
+
+// Knows words (tokenizer.h) that no record of a batch has.
+class WordFacts {
+ public:
+  virtual ~WordFacts() = default;
+  [[nodiscard]] virtual bool may_have(Word word) const = 0;
+  [[nodiscard]] bool may_have_all(const std::vector<Word>& words) const;
+};
+
+// What is known of all records of a batch.
+struct BatchFacts {
+  // Event times.
+  TimeMs earliest = 0;
+  TimeMs latest = 0;
+  // level_bit() of each level that occurs.
+  std::uint32_t levels = 0;
+  // Null if nothing is known of its words.
+  const WordFacts* words = nullptr;
+};
+// The records of a batch that match.
+enum class Share : std::uint8_t { kNone, kUnknown, kAll };
+// The records that do not.
+[[nodiscard]] inline Share opposite(Share share) {
+  if (share == Share::kUnknown) return share;
+  return share == Share::kAll ? Share::kNone : Share::kAll;
+}
+// Says what is certain of a part of a query without looking at the records.
+[[nodiscard]] Share share_of(const Node& node, const BatchFacts& batch);
+
+// A field that a query names, with what it is compared with.
+struct AskedField {
+  std::string name;
+  std::string value;
+  // Only records without this value match.
+  bool excluded = false;
+  // The whole value is compared, not its words.
+  bool equality = false;
+};
+
+// Immutable; copies share the tree. May be used by several threads.
+class Query {
+ public:
+  static constexpr std::size_t kBytesMax = std::size_t{16} << 10;
+  // Parentheses in parentheses.
+  static constexpr std::size_t kDepthMax = 32;
+  // Words, phrases and patterns; each may need up to 1 MiB while it runs.
+  static constexpr std::size_t kPatternsMax = 64;
+
+  // kInvalidArgument if any part is not understood. The message names the place and shows how to
+  // write it.
+  [[nodiscard]] static Result<Query> parse(std::string_view text);
+  // An upper bound for the memory of parse() and of its result, including the states that its
+  // regular expressions cache while they run.
+  [[nodiscard]] static std::size_t memory_bound(std::string_view text);
+
+  [[nodiscard]] bool matches(const ReadRecord& record) const;
+  // The tree. It lives as long as a copy of the query does.
+  [[nodiscard]] const Node& root() const { return parsed_->root; }
+  // The text that was parsed.
+  [[nodiscard]] const std::string& text() const { return parsed_->text; }
+
+  // Bits of level_bit(): records with other levels never match.
+  [[nodiscard]] std::uint32_t levels() const { return levels_; }
+  // True if all records with levels() match.
+  [[nodiscard]] bool asks_only_levels() const { return only_levels_; }
+  // Says what is certain without looking at the records.
+  [[nodiscard]] Share share_of(const BatchFacts& batch) const;
+  // The fields by name, without those that no record needs to have: -user:*. A text that is a time
+  // counts as the field _time.
+  [[nodiscard]] std::vector<AskedField> asked_fields() const;
+  // The conditions whose matches in a message are worth highlighting (Condition::find_all).
+  [[nodiscard]] std::vector<Condition> highlights() const;
+
+ private:
+  Query(Node root, std::string_view text);
+
+  struct Parsed {
+    Node root;
+    std::string text;
+  };
+  std::shared_ptr<const Parsed> parsed_;
+  std::uint32_t levels_ = 0;
+  bool only_levels_ = false;
+};
+
+// An upper bound for the memory that RE2 needs to parse a pattern, which its option max_mem does
+// not limit.
+[[nodiscard]] std::size_t regex_parser_bytes(std::string_view pattern);
+
+// Returns `text` in quotes, to be a part of a query.
+[[nodiscard]] std::string quoted(std::string_view text);
+
+}  // namespace lignum::query

@@ -1,0 +1,153 @@
+#pragma once
+
+// A finder: what a search can know about a run of entries without reading them.
+//
+// It has the words of each block of entries, the event times of each batch and record, and for each
+// shard a column for every name with few values. It knows nothing of queries: words are numbers,
+// and names and values are bytes (server/search/index_filter.h gives them their meaning).
+//
+// A finder is never the only copy of anything. Each part has a checksum, and a part that fails it
+// answers "unknown". docs/log_format.md describes the bytes, docs/design/0020-search.md the
+// reasons.
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/record_codec.h"
+#include "storage/io/file.h"
+
+namespace lignum::storage {
+
+inline constexpr std::uint32_t kFinderMagic = 0x444E464C;  // "LFND"
+// Magic u32, finder_version() u32, key 16 bytes, size of the directory u32.
+inline constexpr std::size_t kFinderHeadBytes = 28;
+
+// The words are a Bloom filter for each block, stored so that a search reads one page for a word:
+// a page has kFinderPageRows rows, and a row has one bit for each block.
+inline constexpr std::size_t kFinderPageRows = 512;
+struct WordPlace {
+  std::uint64_t page = 0;
+  std::array<std::uint16_t, 7> rows{};
+};
+// `word` is a hash; `pages` is not 0.
+[[nodiscard]] WordPlace place_of_word(std::uint64_t word, std::uint64_t pages);
+
+// The checksum of a part. It also depends on the finder's key and on the part's place.
+[[nodiscard]] std::uint32_t finder_checksum(const Hash128& key, std::uint64_t position, Bytes part);
+
+// The values of one name in the records of a shard.
+struct FinderColumn {
+  // The record has no value with this name.
+  static constexpr std::uint16_t kMissing = 0;
+  // It has one that is not listed, or several.
+  static constexpr std::uint16_t kUnlisted = 1;
+  // The code of values[0].
+  static constexpr std::uint16_t kFirst = 2;
+
+  std::vector<std::string> values;
+  // One for each record; see FinderBatch::first_record.
+  std::vector<std::uint16_t> codes;
+};
+
+// A batch that the builder has seen.
+struct FinderBatch {
+  Offset base;
+  std::uint32_t count = 0;
+  // The place of its first record in the columns and times of its shard.
+  std::uint32_t first_record = 0;
+  std::uint32_t block = 0;
+  // Event times.
+  TimeMs earliest = 0;
+  TimeMs latest = 0;
+};
+
+// All batches of a shard in a finder.
+struct FinderSummary {
+  Offset first;
+  Offset end;
+  // The builder has seen every record from `first` to `end`.
+  bool whole = true;
+  TimeUs last_append = 0;
+  TimeMs earliest = 0;
+  TimeMs latest = 0;
+  std::uint32_t levels = 0;
+};
+
+// Reads what a finder has about one shard, each part when it is first asked for. Results stay valid
+// as long as this object. Used by one thread.
+class Finder {
+ public:
+  using Source = std::variant<Payload, std::unique_ptr<File>>;
+  // `key` names the entries that the finder has to describe.
+  Finder(Source source, const Hash128& key, ShardKey shard);
+
+  // Empty if it has nothing of the shard, is damaged, or describes other entries. Then nothing else
+  // may be asked.
+  [[nodiscard]] const std::optional<FinderSummary>& summary() const { return summary_; }
+  [[nodiscard]] std::uint32_t blocks() const { return blocks_; }
+  // False if no record of the block has the word; rarely true by mistake. blocks(): of any block.
+  [[nodiscard]] bool may_have(std::uint32_t block, std::uint64_t word);
+  // Ascending. Nothing is known of batches that are not listed.
+  [[nodiscard]] std::span<const FinderBatch> batches();
+  // Null if unknown. Call batches() first.
+  [[nodiscard]] const FinderColumn* column(std::string_view name);
+  // The event time of each record. Empty if unknown. Call batches() first.
+  [[nodiscard]] std::span<const TimeMs> times();
+
+  // A part has failed its checksum or could not be read.
+  [[nodiscard]] bool damaged() const { return damaged_; }
+  // Bytes that were read and unpacked so far.
+  [[nodiscard]] std::size_t work() const { return work_; }
+
+ private:
+  struct Part {
+    std::uint64_t position = 0;
+    std::uint64_t stored_bytes = 0;
+    std::uint64_t bytes = 0;
+  };
+  [[nodiscard]] static Part part_at(RecordCursor& in);
+
+  void read_directory(ShardKey shard);
+  // Fewer bytes at the end of the finder, and none after an error.
+  [[nodiscard]] Payload read(std::uint64_t position, std::size_t bytes);
+  // Both return nothing if the part is damaged.
+  [[nodiscard]] std::optional<Payload> checked(std::uint64_t position, std::size_t bytes);
+  [[nodiscard]] std::optional<std::vector<std::byte>> unpacked(const Part& part);
+  [[nodiscard]] std::optional<FinderColumn> read_column(const Part& part);
+
+  const Source source_;
+  const Hash128 key_;
+  bool damaged_ = false;
+  std::size_t work_ = 0;
+  // Positions of pages and parts count from here.
+  std::uint64_t body_ = 0;
+  std::uint32_t blocks_ = 0;
+  std::uint64_t pages_ = 0;
+  std::optional<FinderSummary> summary_;
+  Part shard_part_;
+  // For each word, a bit for each block.
+  std::map<std::uint64_t, std::vector<std::byte>> words_;
+
+  std::optional<std::vector<FinderBatch>> batches_;
+  std::uint32_t records_ = 0;
+  // No record has a name that is not in column_parts_.
+  bool all_names_ = false;
+  std::map<std::string, Part, std::less<>> column_parts_;
+  std::map<std::string, std::optional<FinderColumn>, std::less<>> columns_;
+  std::optional<Part> times_part_;
+  std::vector<TimeMs> times_;
+};
+
+}  // namespace lignum::storage

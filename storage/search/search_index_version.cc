@@ -1,0 +1,20 @@
+#include "storage/search/search_index_version.h"
+
+#include <utf8proc.h>
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+#include "storage/format/checksums.h"
+
+namespace lignum::storage {
+
+std::uint32_t finder_version() {
+  // To be raised when the bytes change, or what counts as a word or a value.
+  constexpr std::uint32_t kFormat = 3;
+  const std::string_view unicode = utf8proc_unicode_version();
+  return crc32c(std::as_bytes(std::span(unicode))) << 16U | kFormat;
+}
+
+}  // namespace lignum::storage

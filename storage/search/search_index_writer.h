@@ -1,0 +1,105 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <span>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/search/search_index.h"
+
+namespace lignum::storage {
+
+class FinderWriter;
+
+// Tells the writer about each record of a batch. Returns false if the batch cannot be decoded.
+using DescribeBatch = std::function<bool(const Entry& batch, FinderWriter& writer)>;
+
+// Builds a finder (search_index.h) from batches in the order of the log. Used by one thread.
+//
+// Memory is bounded: batches that come after `memory_max` bytes were gathered are not described,
+// and searches read them.
+class FinderWriter {
+ public:
+  // A block ends after the batch with which it has so many different words, or bytes.
+  static constexpr std::size_t kBlockWords = 8192;
+  static constexpr std::size_t kBlockBytesMax = std::size_t{1} << 20;
+  // A column lists no values if it has more than these; or than kNumbersMax, if all are numbers.
+  static constexpr std::size_t kValuesMax = 1'000;
+  static constexpr std::size_t kNumbersMax = 10'000;
+  // Longer values are not listed.
+  static constexpr std::size_t kValueBytesMax = 1024;
+  // Columns of one shard.
+  static constexpr std::size_t kColumnsMax = 128;
+  // A shard with fewer records gets no columns and times: to read them is as fast.
+  static constexpr std::size_t kRecordsMin = 64;
+  // Enough for a segment of ordinary records, also if their batches are compressed to a quarter.
+  static constexpr std::size_t kMemoryBytes = std::size_t{64} << 20;
+
+  explicit FinderWriter(std::size_t memory_max = kMemoryBytes) : memory_max_(memory_max) {}
+
+  void add(const Entry& batch, const DescribeBatch& describe);
+  // Returns the bytes of the finder. Called once. kInternal if the compression library fails.
+  [[nodiscard]] Result<std::vector<std::byte>> encode(const Hash128& key);
+
+  // For DescribeBatch. The words and values that follow belong to this record.
+  void begin_record(TimeMs event_time);
+  // Hashes of words.
+  void add_words(std::span<const std::uint64_t> words);
+  void add_value(std::string_view name, std::string_view value);
+
+ private:
+  struct TextHash {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming): the library asks for it.
+    std::size_t operator()(std::string_view text) const {
+      return std::hash<std::string_view>()(text);
+    }
+  };
+  struct Column {
+    std::unordered_map<std::string, std::uint16_t, TextHash, std::equal_to<>> code_of;
+    // Records after the last code have no value.
+    std::vector<std::uint16_t> codes;
+    bool only_numbers = true;
+    bool too_many = false;
+  };
+  using Columns = std::map<std::string, Column, std::less<>>;
+  struct Shard {
+    FinderSummary summary;
+    std::vector<FinderBatch> batches;
+    std::vector<TimeMs> times;
+    Columns columns;
+    bool all_names = true;
+    // The columns of the last record, in its order. The next one most often has the same.
+    std::vector<Columns::iterator> recent;
+  };
+  class Parts;
+
+  [[nodiscard]] Column* column_for(std::string_view name);
+  [[nodiscard]] std::uint16_t code_for(Column& column, std::string_view value);
+  void remember(std::uint64_t word);
+  void end_block();
+  [[nodiscard]] std::uint64_t write_pages(Parts& parts) const;
+  [[nodiscard]] static Result<std::vector<std::byte>> write_shard(const Shard& shard, Parts& parts);
+
+  const std::size_t memory_max_;
+  std::map<ShardKey, Shard> shards_;
+  // Of the batch that is being described, and the number of values that its current record has.
+  Shard* shard_ = nullptr;
+  std::size_t values_ = 0;
+  // The different words of each block that has ended, and of the current one.
+  std::vector<std::vector<std::uint64_t>> blocks_;
+  std::vector<std::uint64_t> words_;
+  // words_ as a hash table with open addressing. 0 is a free place.
+  std::vector<std::uint64_t> table_ = std::vector<std::uint64_t>(4 * kBlockWords);
+  std::size_t block_bytes_ = 0;
+  std::size_t memory_ = 0;
+};
+
+}  // namespace lignum::storage

@@ -1,0 +1,398 @@
+#include "storage/text/units.h"
+
+#include <fmt/format.h>
+#include <time.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <chrono>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <ctime>
+#include <expected>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/text/time_parser.h"
+#include "storage/text/time_zone.h"
+
+namespace lignum {
+
+namespace {
+
+constexpr std::int64_t kUsPerSecond = 1'000'000;
+// Seconds since 1970: years have four digits.
+constexpr double kYear10000 = 253'402'300'800;
+
+// Holds every whole number of 64 bits exactly.
+using Exact = long double;
+// Formats and protocol keep numbers with a sign.
+constexpr std::int64_t kNumberMax = std::numeric_limits<std::int64_t>::max();
+
+struct Number {
+  Exact value = 0;
+  std::string_view rest;
+};
+
+std::optional<Number> leading_number(std::string_view text) {
+  // For a long double that may be "nan" or "inf", libstdc++ 12 reads on until it finds a NUL byte.
+  const std::string digits(text.substr(0, text.find_first_not_of("0123456789.")));
+  Exact value = 0;
+  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), value,
+                                            std::chars_format::fixed);
+  if (error != std::errc{} || !std::isfinite(value)) return std::nullopt;
+  return Number{.value = value, .rest = text.substr(static_cast<std::size_t>(end - digits.data()))};
+}
+
+template <std::size_t kCount>
+using Units = std::array<std::pair<std::string_view, double>, kCount>;
+
+// The binary ones first, from the largest down.
+constexpr Units<15> kSizeUnits = {{{"EiB", 0x1p60},
+                                   {"PiB", 0x1p50},
+                                   {"TiB", 0x1p40},
+                                   {"GiB", 0x1p30},
+                                   {"MiB", 0x1p20},
+                                   {"KiB", 0x1p10},
+                                   {"B", 1},
+                                   {"", 1},
+                                   {"kB", 1e3},
+                                   {"KB", 1e3},
+                                   {"MB", 1e6},
+                                   {"GB", 1e9},
+                                   {"TB", 1e12},
+                                   {"PB", 1e15},
+                                   {"EB", 1e18}}};
+
+// In milliseconds, from the largest down.
+constexpr Units<5> kPeriodUnits = {
+    {{"d", 86400e3}, {"h", 3600e3}, {"m", 60e3}, {"s", 1e3}, {"ms", 1}}};
+
+constexpr double kDay = 86400e6;
+constexpr Units<27> kTimeUnits = {{{"ns", 1e-3},          {"us", 1},
+                                   {"ms", 1e3},           {"s", 1e6},
+                                   {"sec", 1e6},          {"secs", 1e6},
+                                   {"second", 1e6},       {"seconds", 1e6},
+                                   {"m", 60e6},           {"min", 60e6},
+                                   {"mins", 60e6},        {"minute", 60e6},
+                                   {"minutes", 60e6},     {"h", 3600e6},
+                                   {"hr", 3600e6},        {"hour", 3600e6},
+                                   {"hours", 3600e6},     {"d", kDay},
+                                   {"day", kDay},         {"days", kDay},
+                                   {"w", 7 * kDay},       {"week", 7 * kDay},
+                                   {"weeks", 7 * kDay},   {"month", 30 * kDay},
+                                   {"months", 30 * kDay}, {"year", 365 * kDay},
+                                   {"years", 365 * kDay}}};
+
+std::string_view without_space(std::string_view text) {
+  return text.substr(std::min(text.find_first_not_of(' '), text.size()));
+}
+
+enum class Spaces : std::uint8_t { kRefused, kAllowed };
+
+// The length of "2h30m" or, with spaces, "2 hours 30 minutes", in units of `unit_us` microseconds.
+std::optional<Exact> sum_of_units(std::string_view text, Spaces spaces, Exact unit_us = 1) {
+  if (text.empty()) return std::nullopt;
+  Exact total = 0;
+  while (!text.empty()) {
+    const auto number = leading_number(text);
+    if (!number) return std::nullopt;
+    text = spaces == Spaces::kAllowed ? without_space(number->rest) : number->rest;
+    const std::string_view word = text.substr(0, text.find_first_of("0123456789 "));
+    const auto* const unit =
+        std::ranges::find(kTimeUnits, word, [](const auto& known) { return known.first; });
+    if (unit == kTimeUnits.end()) return std::nullopt;
+    total += number->value * (unit->second / unit_us);
+    text.remove_prefix(word.size());
+    if (spaces == Spaces::kAllowed) text = without_space(text);
+  }
+  return total;
+}
+
+std::unexpected<Error> not_a_duration(std::string_view text) {
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not a duration; write it like 300ms, 5m, 2h30m or 7d", text));
+}
+
+template <std::size_t kCount>
+std::string in_largest_unit(std::uint64_t value, const Units<kCount>& units) {
+  const auto* const unit = std::ranges::find_if(units, [value](const auto& each) {
+    return each.second == 1 || (value != 0 && value % static_cast<std::uint64_t>(each.second) == 0);
+  });
+  return fmt::format("{}{}", value / static_cast<std::uint64_t>(unit->second), unit->first);
+}
+
+// "5m", "-5m", "5 min ago", "1 hour 30 minutes ago".
+std::optional<TimeUs> time_ago(std::string_view text, TimeUs now) {
+  constexpr std::string_view kAgo = " ago";
+  if (text.ends_with(kAgo)) {
+    text.remove_suffix(kAgo.size());
+  } else if (text.starts_with('-')) {
+    text.remove_prefix(1);
+  }
+  const auto ago = sum_of_units(text, Spaces::kAllowed);
+  if (!ago || *ago > 9e18) return std::nullopt;
+  // Longer ago than there are times is from the beginning.
+  return std::max<TimeUs>(0, now - std::llround(*ago));
+}
+
+// A time without a zone of its own is in `zone`.
+std::optional<TimeUs> moment_in(const TimeZone& zone, storage::WrittenTime written, TimeUs now) {
+  if (written.offset || !written.zone.empty()) return storage::moment_of(written, now);
+  written.offset = 0;
+  const auto clock = storage::moment_of(written, now + zone.offset_at(now));
+  return clock ? std::optional(zone.first_moment_of(*clock)) : std::nullopt;
+}
+
+// The moment that `text` names as a whole: a date, mostly with a time of day. kInvalidArgument for
+// a date that the calendar does not have. Nothing if it has another form.
+std::optional<Result<TimeUs>> calendar_time(std::string_view text, TimeUs now,
+                                            const TimeZone& zone) {
+  const auto written = storage::leading_time(text);
+  if (!written || written->length != text.size()) return std::nullopt;
+  if (const auto time = moment_in(zone, *written, now)) return *time;
+  if (!written->zone.empty()) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}': {} is the name of several time zones; write an offset such as "
+                            "+08:00",
+                            text, written->zone));
+  }
+  return fail(Errc::kInvalidArgument, fmt::format("'{}' does not exist in the calendar", text));
+}
+
+std::tm broken_down(std::time_t seconds, Zone zone) {
+  std::tm broken{};
+  if (zone == Zone::kUtc) {
+    ::gmtime_r(&seconds, &broken);
+  } else {
+    ::localtime_r(&seconds, &broken);
+  }
+  return broken;
+}
+
+std::time_t whole_seconds(TimeUs time) {
+  return time >= 0 ? time / kUsPerSecond : (time - kUsPerSecond + 1) / kUsPerSecond;
+}
+
+// "10:00", "today", "yesterday 18:00": a time of day, midnight if it is left out.
+std::optional<TimeUs> time_of_day(std::string_view text, TimeUs now, const TimeZone& zone) {
+  constexpr std::string_view kToday = "today";
+  constexpr std::string_view kYesterday = "yesterday";
+  const bool yesterday = text.starts_with(kYesterday);
+  const bool named = yesterday || text.starts_with(kToday);
+  std::string_view clock = text;
+  if (named) {
+    clock.remove_prefix(yesterday ? kYesterday.size() : kToday.size());
+    if (!clock.empty() && !clock.starts_with(' ')) return std::nullopt;
+    clock = without_space(clock);
+  }
+  storage::WrittenTime written;
+  if (!clock.empty()) {
+    const auto read = storage::leading_time(clock, "c");
+    if (!read || read->length != clock.size() || !read->zone.empty()) return std::nullopt;
+    written = *read;
+  } else if (!named) {
+    return std::nullopt;
+  }
+  // The day is that of the zone.
+  const TimeUs offset =
+      written.offset ? TimeUs{*written.offset} * 60 * kUsPerSecond : zone.offset_at(now);
+  const std::tm day = broken_down(whole_seconds(now + offset), Zone::kUtc);
+  const std::chrono::year_month_day today(std::chrono::year(day.tm_year + 1900),
+                                          std::chrono::month(static_cast<unsigned>(day.tm_mon + 1)),
+                                          std::chrono::day(static_cast<unsigned>(day.tm_mday)));
+  const std::chrono::year_month_day date =
+      std::chrono::sys_days(today) - std::chrono::days(yesterday ? 1 : 0);
+  written.year = static_cast<int>(date.year());
+  written.month = static_cast<int>(static_cast<unsigned>(date.month()));
+  written.day = static_cast<int>(static_cast<unsigned>(date.day()));
+  return moment_in(zone, written, now);
+}
+
+}  // namespace
+
+Result<std::uint64_t> parse_size(std::string_view text) {
+  if (const auto number = leading_number(text)) {
+    for (const auto& [unit, factor] : kSizeUnits) {
+      if ((unit.empty() ? number->rest : without_space(number->rest)) != unit) continue;
+      const Exact bytes = number->value * factor;
+      if (bytes <= kNumberMax) return static_cast<std::uint64_t>(bytes);
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("'{}' is too large: at most {} bytes, one less than 8EiB", text, kNumberMax));
+    }
+  }
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not a size; write it like 4096, 64KiB or 1MB", text));
+}
+
+Result<std::uint64_t> parse_size_limit(std::string_view text) {
+  constexpr std::uint64_t kBareMin = std::uint64_t{1} << 20;
+  TRY_ASSIGN(bytes, parse_size(text));
+  const bool has_unit = text.find_first_not_of("0123456789.") != std::string_view::npos;
+  if (has_unit || bytes == 0 || bytes >= kBareMin) return bytes;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{0}' has no unit; write {0}GiB, or {0}B for bytes", text));
+}
+
+Result<std::uint64_t> parse_rate(std::string_view text) {
+  if (text.ends_with("/s")) text.remove_suffix(2);
+  return parse_size_limit(text);
+}
+
+Result<std::chrono::microseconds> parse_duration(std::string_view text) {
+  const auto total = sum_of_units(text, Spaces::kRefused);
+  if (!total || *total > 9e18) return not_a_duration(text);
+  return std::chrono::microseconds(std::llround(*total));
+}
+
+Result<std::chrono::milliseconds> parse_period(std::string_view text) {
+  const auto total = sum_of_units(text, Spaces::kAllowed, 1000);
+  if (!total) return not_a_duration(text);
+  if (*total > kNumberMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is too large: at most {}d", text, kNumberMax / 86'400'000));
+  }
+  return std::chrono::milliseconds(*total > 0 ? std::max(1LL, std::llround(*total)) : 0);
+}
+
+Result<std::chrono::milliseconds> parse_wait(std::string_view text) {
+  // What waits adds it to a clock, some in nanoseconds.
+  constexpr std::chrono::days kWaitMax{36500};
+  TRY_ASSIGN(duration, parse_duration(text));
+  if (duration.count() == 0) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is too short; write how long to wait, like 500ms or 10s", text));
+  }
+  if (duration > kWaitMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is too long; the longest is {}d", text, kWaitMax.count()));
+  }
+  return std::chrono::ceil<std::chrono::milliseconds>(duration);
+}
+
+Result<TimeUs> parse_calendar_time(std::string_view text) {
+  const auto written = storage::leading_time(text);
+  if (written && written->year) {
+    if (auto time = calendar_time(text, 0, TimeZone::local())) return *std::move(time);
+  }
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not a time; write it like 2026-11-23T10:00:00Z", text));
+}
+
+bool is_time_of_day(std::string_view text) {
+  const auto clock = storage::leading_time(text, "c");
+  return clock && clock->length == text.size();
+}
+
+Result<TimeUs> parse_time(std::string_view text, TimeUs now) {
+  return parse_time(text, now, TimeZone::local());
+}
+
+Result<TimeUs> parse_time(std::string_view text, TimeUs now, const TimeZone& zone) {
+  if (text == "now") return now;
+  if (const auto time = time_of_day(text, now, zone)) return *time;
+  if (text.starts_with('@')) {
+    const auto seconds = leading_number(text.substr(1));
+    if (seconds && seconds->rest.empty() && seconds->value < kYear10000) {
+      return static_cast<TimeUs>(std::llround(seconds->value * kUsPerSecond));
+    }
+  }
+  if (auto time = calendar_time(text, now, zone)) return *std::move(time);
+  if (const auto time = storage::unix_time(text)) return *time;
+  if (const auto time = time_ago(text, now)) return *time;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not a time; write it like 5m or '2 hours ago', 10:00 (today), "
+                          "'yesterday 18:00', '2026-11-23 10:00' or 2026-11-23T10:00:00Z",
+                          text));
+}
+
+std::string rfc3339(TimeUs time, Zone zone) {
+  const std::time_t seconds = whole_seconds(time);
+  const std::tm broken = broken_down(seconds, zone);
+  std::string text = fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}", broken.tm_year + 1900,
+                                 broken.tm_mon + 1, broken.tm_mday, broken.tm_hour, broken.tm_min,
+                                 broken.tm_sec, time - TimeUs{seconds} * kUsPerSecond);
+  if (zone == Zone::kUtc) return text + "Z";
+  const long offset = broken.tm_gmtoff / 60;
+  return text + fmt::format("{}{:02}:{:02}", offset < 0 ? '-' : '+', std::labs(offset) / 60,
+                            std::labs(offset) % 60);
+}
+
+bool has_rfc3339(TimeMs time) {
+  constexpr TimeMs kYear0 = -62'167'219'200'000;
+  return time >= kYear0 && time < static_cast<TimeMs>(kYear10000) * 1000;
+}
+
+std::string short_time(TimeUs time, Zone zone) {
+  constexpr std::array<std::string_view, 12> kMonths = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
+                                                        "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
+  const std::time_t seconds = whole_seconds(time);
+  const std::tm broken = broken_down(seconds, zone);
+  return fmt::format("{} {:02} {:02}:{:02}:{:02}.{:03}",
+                     kMonths.at(static_cast<std::size_t>(broken.tm_mon)), broken.tm_mday,
+                     broken.tm_hour, broken.tm_min, broken.tm_sec,
+                     (time - TimeUs{seconds} * kUsPerSecond) / 1000);
+}
+
+std::string grouped(std::uint64_t number) {
+  std::string text = fmt::format("{}", number);
+  for (std::size_t at = text.size(); at > 3; at -= 3) text.insert(at - 3, 1, ',');
+  return text;
+}
+
+std::string exact_size(std::uint64_t bytes) { return in_largest_unit(bytes, kSizeUnits); }
+
+std::string exact_period(std::chrono::milliseconds period) {
+  return in_largest_unit(static_cast<std::uint64_t>(period.count()), kPeriodUnits);
+}
+
+std::string human_bytes(std::uint64_t bytes) {
+  if (bytes < 1024) return fmt::format("{} B", bytes);
+  auto value = static_cast<double>(bytes);
+  std::string_view unit;
+  for (const std::string_view next : {"KiB", "MiB", "GiB", "TiB"}) {
+    if (value < 1024) break;
+    value /= 1024;
+    unit = next;
+  }
+  return fmt::format("{:.1f} {}", value, unit);
+}
+
+std::string human_duration(std::chrono::milliseconds duration) {
+  std::int64_t left = duration.count();
+  if (left < 0) return "for ever";
+  if (left == 0) return "0s";
+  std::string text;
+  int parts = 0;
+  for (const auto& [unit, factor] : kPeriodUnits) {
+    const auto length = static_cast<std::int64_t>(factor);
+    const std::int64_t count = left / length;
+    if (count == 0 || parts == 2) continue;
+    text += fmt::format("{}{}", count, unit);
+    left -= count * length;
+    ++parts;
+  }
+  return text;
+}
+
+std::string clock_difference(std::chrono::microseconds ahead) {
+  const auto distance = std::chrono::round<std::chrono::milliseconds>(std::chrono::abs(ahead));
+  if (distance < std::chrono::minutes(1)) return human_duration(distance);
+  return human_duration(std::chrono::round<std::chrono::seconds>(distance));
+}
+
+std::string clock_distance(std::chrono::microseconds ahead) {
+  return clock_difference(ahead) + (ahead.count() > 0 ? " ahead of" : " behind");
+}
+
+}  // namespace lignum

@@ -1,0 +1,414 @@
+#include "storage/verify/verify.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/node/hard_state_block.h"
+#include "storage/node/hard_state_file.h"
+#include "storage/node/identity_file.h"
+#include "storage/node/replica_list.h"
+#include "storage/verify/verify_group.h"
+#include "storage/verify/verify_report.h"
+#include "storage/verify/verify_segment.h"
+
+namespace lignum::storage {
+
+namespace {
+
+// The part of the offline checker that checks the node's own files: its identity, and its terms and
+// votes.
+
+constexpr const char* kVotesLost =
+    "logd refuses to start: without its votes none of its groups may vote as who it was";
+constexpr const char* kUnread =
+    "logd refuses to start while that is so: the file may be whole, leave it there";
+constexpr const char* kHealed = "the next start writes it anew from a good copy";
+
+// Adjacent bad blocks with the same finding.
+struct BadRun {
+  std::uint64_t begin = 0;
+  std::uint64_t end = 0;
+  FindingKind kind = FindingKind::kDamage;
+  std::string what;
+  std::string meaning;
+};
+
+class HardStateScrub {
+ public:
+  HardStateScrub(ScrubLedger& ledger, const HardStateFile::Examined& examined, std::uint32_t groups)
+      : ledger_(ledger), examined_(examined), groups_(groups) {}
+
+  void run() {
+    std::vector<BadRun> runs;
+    for (const auto& bad : examined_.bad) {
+      BadRun run = judge(bad);
+      if (!runs.empty() && runs.back().end == run.begin && runs.back().what == run.what) {
+        runs.back().end = run.end;
+      } else {
+        runs.push_back(std::move(run));
+      }
+    }
+    for (const BadRun& run : runs) {
+      use(run.begin, ByteUse::kHardState);
+      ledger_.find({.kind = run.kind,
+                    .path = ledger_.path(),
+                    .byte = run.begin,
+                    .bytes = run.end - run.begin,
+                    .what = run.what,
+                    .meaning = run.meaning});
+      use(run.end, use_of(run.kind));
+    }
+    use(hard_state_position(GroupId(examined_.groups), 0, 0), ByteUse::kHardState);
+    // Blocks that the headers do not count yet: a crash interrupted the growth of the file.
+    ledger_.use_until(examined_.file_bytes, ByteUse::kUnused);
+    ledger_.end_file();
+  }
+
+ private:
+  static ByteUse use_of(FindingKind kind) {
+    if (kind == FindingKind::kUnchecked) return ByteUse::kUnused;
+    return kind == FindingKind::kTorn ? ByteUse::kTorn : ByteUse::kDamaged;
+  }
+  void use(std::uint64_t end, ByteUse use) {
+    ledger_.use_until(std::max(ledger_.position(), std::min(end, examined_.file_bytes)), use);
+  }
+
+  [[nodiscard]] BadRun judge(const HardStateFile::Examined::BadBlock& bad) const {
+    BadRun run{.begin = bad.position, .end = bad.position + kBlockBytes};
+    if (!bad.group) {
+      run.what = "one of two headers does not check";
+      run.meaning = kHealed;
+      return run;
+    }
+    const auto is = [&](const std::vector<GroupId>& groups) {
+      return std::ranges::find(groups, *bad.group) != groups.end();
+    };
+    if (bad.group->value() >= groups_) {
+      run.what = "a place for groups that there are not yet does not check";
+      run.meaning = is(examined_.hidden)
+                        ? "no vote is touched"
+                        : "no vote is touched; the next start mends it, or a new group does";
+    } else if (is(examined_.hidden)) {
+      run.kind = FindingKind::kUnchecked;
+      run.what = fmt::format("the newest vote of group {} may stand where the disk does not read",
+                             bad.group->value());
+      run.meaning = "the group is halted while that is so: it may have voted";
+    } else if (is(examined_.lost)) {
+      run.what = fmt::format("term and vote of group {} are lost", bad.group->value());
+      run.meaning = "the group is halted at the next start: it must not vote as who it was";
+    } else if (is(examined_.torn)) {
+      run.kind = FindingKind::kTorn;
+      run.what = fmt::format("a vote of group {} that was cut short", bad.group->value());
+      run.meaning = "never given; the next start goes back to the one before it";
+    } else {
+      run.what =
+          fmt::format("a copy of group {}'s term and vote does not check", bad.group->value());
+      run.meaning = kHealed;
+    }
+    return run;
+  }
+
+  ScrubLedger& ledger_;
+  const HardStateFile::Examined& examined_;
+  const std::uint32_t groups_;
+};
+
+// Checks the file `identity`, which must exist. Returns nothing if the identity is lost.
+// kUnsupported for another format version.
+Result<std::optional<NodeIdentity>> scrub_identity(ScrubLedger& ledger, Directory& root) {
+  const auto bytes = begin_file(ledger, root, kIdentityFileName, kIdentityFileName);
+  if (!bytes) return std::nullopt;
+  const auto read = read_identity(root);
+  if (!read && read.error().code() == Errc::kUnsupported) return std::unexpected(read.error());
+  if (!read && read.error().code() != Errc::kCorrupt) {
+    end_unchecked(ledger, bytes->size(), read.error(), kUnread);
+    return std::nullopt;
+  }
+  const std::optional<IdentityRead> whole = read.value_or(std::nullopt);
+  if (!whole) {
+    ledger.damage(0, bytes->size(), "both copies are damaged, or name different nodes",
+                  "logd refuses to start: restore the file from a copy");
+    ledger.use_until(bytes->size(), ByteUse::kDamaged);
+    ledger.end_file();
+    return std::nullopt;
+  }
+  for (std::size_t copy = 0; copy < kIdentityCopies; ++copy) {
+    const bool good = whole->good.at(copy);
+    if (!good) {
+      ledger.damage(copy * kBlockBytes, kBlockBytes, "one of two copies does not check", kHealed);
+    }
+    ledger.use_until(std::min<std::uint64_t>((copy + 1) * kBlockBytes, bytes->size()),
+                     good ? ByteUse::kIdentity : ByteUse::kDamaged);
+  }
+  if (ledger.position() < bytes->size()) {
+    ledger.damage(ledger.position(), bytes->size() - ledger.position(),
+                  "bytes that nobody wrote here", kHealed);
+    ledger.use_until(bytes->size(), ByteUse::kDamaged);
+  }
+  ledger.end_file();
+  return whole->identity;
+}
+
+// Checks the file `hard-state`, which may be missing. `groups` is the number of groups of the node.
+// kUnsupported as above.
+Result<void> scrub_hard_state(ScrubLedger& ledger, Directory& root, std::uint32_t groups) {
+  TRY_ASSIGN(exists, root.exists(kHardStateFileName));
+  if (!exists) {
+    ledger.find({.kind = FindingKind::kDamage,
+                 .path = kHardStateFileName,
+                 .what = "it is missing",
+                 .meaning = kVotesLost});
+    return {};
+  }
+  const auto bytes = begin_file(ledger, root, kHardStateFileName, kHardStateFileName);
+  if (!bytes) return {};
+  const auto examined = HardStateFile::examine(root);
+  if (examined) {
+    HardStateScrub(ledger, *examined, groups).run();
+    return {};
+  }
+  if (examined.error().code() == Errc::kUnsupported) return std::unexpected(examined.error());
+  if (examined.error().code() != Errc::kCorrupt) {
+    end_unchecked(ledger, bytes->size(), examined.error(), kUnread);
+    return {};
+  }
+  ledger.damage(0, kHardStateHeaderCopies * kBlockBytes, "both headers are damaged", kVotesLost);
+  ledger.use_until(bytes->size(), ByteUse::kDamaged);
+  ledger.end_file();
+  return {};
+}
+
+constexpr const char* kUnknownName = "logd does not know this name and leaves it alone";
+// Files that LevelDB writes but never reads.
+constexpr std::array<std::string_view, 3> kDatabaseNotes = {"LOCK", "LOG", "LOG.old"};
+
+std::optional<GroupId> group_of(std::string_view name) {
+  std::uint32_t number = 0;
+  const auto [rest, error] = std::from_chars(name.data(), name.data() + name.size(), number);
+  if (error != std::errc{} || rest != name.data() + name.size()) return std::nullopt;
+  return GroupId(number);
+}
+
+class DirectoryScrub {
+ public:
+  DirectoryScrub(Directory& root, const ScrubOptions& options, ScrubVisitor& visitor)
+      : root_(root), options_(options), ledger_(visitor) {}
+
+  Result<ScrubTotals> run() {
+    TRY_ASSIGN(names, root_.list());
+    names_ = std::move(names);
+    std::unique_ptr<DirectoryLock> lock;
+    TRY_ASSIGN(complete, judge_completeness());
+    if (options_.take_lock) {
+      TRY_ASSIGN(taken, root_.lock());
+      lock = std::move(taken);
+    }
+    if (!complete) return ledger_.totals();
+    if (has(kIdentityFileName)) {
+      TRY_ASSIGN(identity, scrub_identity(ledger_, root_));
+      identity_ = identity;
+    }
+    TRY(find_groups());
+    TRY(scrub_hard_state(ledger_, root_, static_cast<std::uint32_t>(groups_.size())));
+    for (const GroupId group : groups_) TRY(scrub_group(group));
+    TRY(scrub_other_images());
+    TRY(scrub_state());
+    for (const std::string& name : names_) list_other(name);
+    return ledger_.totals();
+  }
+
+ private:
+  [[nodiscard]] bool has(std::string_view name) const {
+    return std::ranges::find(names_, name) != names_.end();
+  }
+  // Opens an existing subdirectory. Returns null if there is none.
+  [[nodiscard]] static Result<std::unique_ptr<Directory>> enter(Directory& parent,
+                                                                const std::string& name) {
+    TRY_ASSIGN(exists, parent.exists(name));
+    if (!exists) return nullptr;
+    return parent.open_directory(name);
+  }
+
+  // Returns false if there is nothing to check.
+  Result<bool> judge_completeness() {
+    if (has(kIdentityFileName)) return true;
+    if (has(kBootstrapFileName)) {
+      ledger_.find({.kind = FindingKind::kLeftover,
+                    .path = kBootstrapFileName,
+                    .what = "the directory was being made",
+                    .meaning = "no record can be in it; the next start makes it anew"});
+      return false;
+    }
+    if (!has(kHardStateFileName) && !has(kGroupsDirectoryName)) {
+      return fail(Errc::kNotFound, root_.path() + ": this is no data directory of logd");
+    }
+    ledger_.find({.kind = FindingKind::kDamage,
+                  .path = kIdentityFileName,
+                  .what = "it is missing",
+                  .meaning = "logd refuses to start: restore the file from a copy"});
+    return true;
+  }
+
+  Result<void> find_groups() {
+    TRY_ASSIGN(directory, enter(root_, kGroupsDirectoryName));
+    groups_directory_ = std::move(directory);
+    if (groups_directory_ != nullptr) {
+      TRY_ASSIGN(names, groups_directory_->list());
+      for (const std::string& name : names) {
+        if (const auto group = group_of(name)) {
+          groups_.push_back(*group);
+        } else {
+          list_file(ledger_, *groups_directory_, name, kGroupsDirectoryName + ("/" + name),
+                    ByteUse::kUnused, kUnknownName);
+        }
+      }
+    }
+    std::ranges::sort(groups_);
+    ledger_.totals().groups = groups_.size();
+    TRY_ASSIGN(complete, has_all_groups());
+    if (!complete) {
+      ledger_.find({.kind = FindingKind::kDamage,
+                    .path = kGroupsDirectoryName,
+                    .what = "the directory of a group is missing",
+                    .meaning = "logd refuses to start: its records are not here"});
+    }
+    TRY_ASSIGN(images, enter(root_, kImagesDirectoryName));
+    images_directory_ = std::move(images);
+    return {};
+  }
+
+  // The directories of all groups are there that should be.
+  Result<bool> has_all_groups() {
+    const auto listed = load_replica_list(root_);
+    if (!listed) {
+      if (listed.error().code() != Errc::kCorrupt) return std::unexpected(listed.error());
+      ledger_.find({.kind = FindingKind::kDamage,
+                    .path = kReplicasFileName,
+                    .what = "it is damaged",
+                    .meaning = "logd refuses to start: restore the file from a copy"});
+    }
+    const auto replicas = listed.value_or(std::nullopt);
+    if (!replicas) return !groups_.empty() && groups_.back().value() + 1 == groups_.size();
+    return std::ranges::all_of(*replicas, [this](const LocalReplica& replica) {
+      return std::ranges::binary_search(groups_, replica.group);
+    });
+  }
+
+  // Finds images of groups whose log directory is missing.
+  Result<void> scrub_other_images() {
+    if (images_directory_ == nullptr) return {};
+    TRY_ASSIGN(names, images_directory_->list());
+    for (const std::string& name : names) {
+      const std::string path = kImagesDirectoryName + ("/" + name);
+      const auto number = group_of(name);
+      if (!number) {
+        list_file(ledger_, *images_directory_, name, path, ByteUse::kUnused, kUnknownName);
+        continue;
+      }
+      if (std::ranges::find(groups_, *number) != groups_.end()) continue;
+      ledger_.find({.kind = FindingKind::kDamage,
+                    .path = kGroupsDirectoryName + ("/" + name),
+                    .what = "the directory of a group is missing, and its images are there",
+                    .meaning = "its records are not here: restore the directory from a copy"});
+      TRY_ASSIGN(images, images_directory_->open_directory(name));
+      TRY(scrub_images(ledger_, images.get(), path,
+                       {.group = *number, .incarnation = {}, .incarnation_known = false},
+                       std::nullopt));
+    }
+    return {};
+  }
+
+  Result<void> scrub_group(GroupId number) {
+    const std::string name = fmt::format("{}", number.value());
+    ScrubbedGroup group{.group = number, .incarnation = {}, .incarnation_known = false};
+    if (identity_) {
+      group.incarnation = group_incarnation(identity_->cluster, number);
+      group.incarnation_known = true;
+      group.node = identity_->incarnation;
+    }
+    TRY_ASSIGN(directory, groups_directory_->open_directory(name));
+    TRY_ASSIGN(log, scrub_log(ledger_, *directory, kGroupsDirectoryName + ("/" + name), group));
+    std::unique_ptr<Directory> images;
+    if (images_directory_ != nullptr) {
+      TRY_ASSIGN(found, enter(*images_directory_, name));
+      images = std::move(found);
+    }
+    return scrub_images(ledger_, images.get(), kImagesDirectoryName + ("/" + name), group, log);
+  }
+
+  Result<void> scrub_state() {
+    TRY_ASSIGN(state, enter(root_, kStateDirectoryName));
+    if (state == nullptr) return {};
+    const Result<void> checked =
+        options_.check_database ? options_.check_database(*state)
+                                : fail(Errc::kUnsupported, "the state database is not checked");
+    if (!checked) {
+      const bool damaged = checked.error().code() == Errc::kCorrupt;
+      ledger_.find({.kind = damaged ? FindingKind::kDamage : FindingKind::kUnchecked,
+                    .path = kStateDirectoryName,
+                    .what = checked.error().message(),
+                    .meaning = "no record is in it: a damaged one is dropped at the next start and "
+                               "rebuilt from images and logs"});
+    }
+    TRY_ASSIGN(names, state->list());
+    for (const std::string& name : names) {
+      const bool note = std::ranges::find(kDatabaseNotes, name) != kDatabaseNotes.end();
+      list_file(ledger_, *state, name, kStateDirectoryName + ("/" + name),
+                note ? ByteUse::kUnused : ByteUse::kDatabase, "");
+    }
+    return {};
+  }
+
+  void list_other(const std::string& name) {
+    constexpr std::array<std::string_view, 5> kWalked = {kIdentityFileName, kHardStateFileName,
+                                                         kStateDirectoryName, kGroupsDirectoryName,
+                                                         kImagesDirectoryName};
+    if (std::ranges::find(kWalked, name) != kWalked.end()) return;
+    if (name == kBootstrapFileName || name == kIdentityTemporaryName ||
+        name == kHardStateTemporaryName) {
+      list_leftover(ledger_, root_, name, name);
+    } else {
+      constexpr std::array<std::string_view, 8> kNoPartOfTheLog = {
+          kLockFileName,     kReserveFileName,  kStartsFileName, kStartsCopyName,
+          kReplicasFileName, kReplicasCopyName, kTokenFileName,  kAddressesFileName};
+      const bool known = std::ranges::find(kNoPartOfTheLog, name) != kNoPartOfTheLog.end();
+      list_file(ledger_, root_, name, name, ByteUse::kUnused, known ? "" : kUnknownName);
+    }
+  }
+
+  Directory& root_;
+  const ScrubOptions& options_;
+  ScrubLedger ledger_;
+  std::vector<std::string> names_;
+  std::optional<NodeIdentity> identity_;
+  std::unique_ptr<Directory> groups_directory_;
+  std::unique_ptr<Directory> images_directory_;
+  // In ascending order.
+  std::vector<GroupId> groups_;
+};
+
+}  // namespace
+
+Result<ScrubTotals> scrub_directory(Directory& root, const ScrubOptions& options,
+                                    ScrubVisitor& visitor) {
+  return DirectoryScrub(root, options, visitor).run();
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,33 @@
+#pragma once
+
+// The offline checker of a data directory, used by `logctl verify DIR`. It reads every file and
+// changes nothing.
+//
+// It checks the files that the server would open (identity, terms and votes, and the manifest,
+// segments and images of every group) with the server's own decoders and rules. For each damaged
+// range it reports the position and the consequence for the next start. The LevelDB database is
+// only checked as a whole. Uses one thread and holds one file in memory at a time.
+
+#include <functional>
+
+#include "raft/base/error.h"
+#include "storage/io/file.h"
+#include "storage/verify/verify_report.h"
+
+namespace lignum::storage {
+
+struct ScrubOptions {
+  // Set to false only if no server can have the directory open. Taking the lock creates its file.
+  bool take_lock = true;
+  // Checks the directory of the state database without changing it. kCorrupt means damaged; any
+  // other error means that it could not be checked. If not set, the database is not checked.
+  std::function<Result<void>(Directory& state)> check_database;
+};
+
+// Checks the directory and reports the results to `visitor`. Damage is a finding, not an error.
+// kLocked if a server uses the directory; kNotFound if it is not a data directory; kUnsupported if
+// it has another format version; kIo if a directory cannot be read.
+[[nodiscard]] Result<ScrubTotals> scrub_directory(Directory& root, const ScrubOptions& options,
+                                                  ScrubVisitor& visitor);
+
+}  // namespace lignum::storage

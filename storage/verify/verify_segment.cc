@@ -1,0 +1,372 @@
+#include "storage/verify/verify_segment.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/format/record_batch.h"
+#include "storage/io/file.h"
+#include "storage/log/compressed_file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment_frames.h"
+#include "storage/log/segment_index.h"
+#include "storage/verify/verify_report.h"
+
+namespace lignum::storage {
+
+namespace {
+
+// Walks the frames of one segment from front to back and checks every checksum, chain value and
+// record batch. Continues after a damaged frame. One object for each walk; it keeps references to
+// its arguments.
+class FrameCheck {
+ public:
+  struct Segment {
+    const SegmentRecord& record;
+    GroupIncarnation incarnation;
+    // The whole file.
+    Bytes file;
+  };
+  // The ledger must be at the first frame.
+  FrameCheck(ScrubLedger& ledger, const Segment& segment)
+      : ledger_(ledger), segment_(segment), mark_(segment.record.before) {}
+
+  // Checks frames from the ledger's position up to `to`, or up to the end of a frame that crosses
+  // `to`. A frame that crosses `limit` is invalid. `meaning` is added to each finding.
+  void run(std::uint64_t to, std::uint64_t limit, const std::string& meaning);
+
+  // The position in the log after the frames. In a truncated segment: after the last entry that was
+  // kept.
+  [[nodiscard]] const LogMark& mark() const { return kept_ ? *kept_ : mark_; }
+  // True if all frames were sound.
+  [[nodiscard]] bool whole() const { return whole_; }
+  // The entries that were found, without those that a truncation removed.
+  [[nodiscard]] const SegmentIndex& index() const { return index_; }
+
+ private:
+  void take_garbage(std::uint64_t to);
+  // Each returns what the frame's bytes count as.
+  ByteUse check_entry(const FoundFrame& found, const EntryHeader& header);
+  ByteUse check_other(const FoundFrame& found);
+  // Checks that the entry continues the log. Returns the problem, or an empty text.
+  [[nodiscard]] std::string broken_link(const FoundFrame& found) const;
+  [[nodiscard]] SegmentFrames frames() const {
+    return {.file = segment_.file, .segment = segment_.record.id};
+  }
+  void damage(std::uint64_t bytes, std::string what);
+  // Records the frame's bytes and checks the padding at its end.
+  void use_frame(const Frame& frame, std::uint64_t content, ByteUse use);
+
+  ScrubLedger& ledger_;
+  const Segment& segment_;
+  std::string meaning_;
+  LogMark mark_;
+  // Set after the first entry that a truncation removed.
+  std::optional<LogMark> kept_;
+  SegmentIndex index_;
+  bool whole_ = true;
+  // The previous frame was damaged, so the next one cannot be compared with the chain.
+  bool gap_ = false;
+};
+
+// Compares the batch with its entry's header. Returns the problem, or an empty text.
+std::string batch_trouble(const EntryHeader& header, Bytes payload) {
+  const auto batch = parse_batch_header(payload);
+  if (!batch) return batch.error().message();
+  if (const auto crc = check_batch_crc(payload, *batch); !crc) return crc.error().message();
+  if (base_offset_of(payload) != header.base_offset ||
+      batch->record_count != static_cast<std::int64_t>(header.record_count)) {
+    return "it holds other offsets than its entry says";
+  }
+  return "";
+}
+
+std::string entry_name(const EntryHeader& header) {
+  if (header.kind != EntryKind::kBatch) return fmt::format("entry {}", header.index.value());
+  return fmt::format("entry {} (stream {}, shard {}, offsets {} to {})", header.index.value(),
+                     header.shard.stream.value(), header.shard.shard.value(),
+                     header.base_offset.value(),
+                     (header.base_offset + header.record_count).value() - 1);
+}
+
+void FrameCheck::run(std::uint64_t to, std::uint64_t limit, const std::string& meaning) {
+  meaning_ = meaning;
+  while (ledger_.position() < to) {
+    const auto found = frames().at(ledger_.position(), limit);
+    if (!found) {
+      take_garbage(to);
+      continue;
+    }
+    const Frame& frame = found->frame;
+    if (const EntryHeader* const header = found->entry()) {
+      use_frame(frame, frame.payload_at() + header->payload_bytes, check_entry(*found, *header));
+    } else {
+      use_frame(frame, frame.bytes, check_other(*found));
+    }
+    mark_ = found->after.value_or(mark_);
+    if (found->after) gap_ = false;
+  }
+}
+
+void FrameCheck::take_garbage(std::uint64_t to) {
+  const std::uint64_t begin = ledger_.position();
+  const std::uint64_t end = frames().next(begin, to);
+  damage(end - begin, fmt::format("no frame checks here; entry {} should follow",
+                                  mark_.id.index.next().value()));
+  ledger_.use_until(end, ByteUse::kDamaged);
+  whole_ = false;
+  gap_ = true;
+}
+
+ByteUse FrameCheck::check_entry(const FoundFrame& found, const EntryHeader& header) {
+  const SegmentRecord& record = segment_.record;
+  if (record.sealed && !kept_ && header.index > record.after.id.index) kept_ = mark_;
+  if (!kept_ && header.index > mark_.id.index) {
+    index_.add(header, static_cast<std::uint32_t>(found.position),
+               static_cast<std::uint32_t>(found.frame.bytes));
+    ledger_.totals().entries += 1;
+    ledger_.totals().records += header.record_count;
+  }
+  std::string trouble = broken_link(found);
+  if (trouble.empty() && !found.intact()) {
+    trouble = entry_name(header) + ": its payload fails its checksum";
+  }
+  if (trouble.empty() && header.kind == EntryKind::kBatch) {
+    const std::string of_batch = batch_trouble(header, found.payload);
+    if (!of_batch.empty())
+      trouble = entry_name(header) + ": its record batch is damaged: " + of_batch;
+  }
+  if (trouble.empty()) return kept_ ? ByteUse::kCutOff : ByteUse::kEntries;
+  damage(found.frame.bytes, std::move(trouble));
+  return ByteUse::kDamaged;
+}
+
+std::string FrameCheck::broken_link(const FoundFrame& found) const {
+  if (group_of(found.frame) != segment_.incarnation) {
+    return fmt::format("entry {} is one of another group", found.first.value());
+  }
+  if (gap_ ? found.first > mark_.id.index : found.follows(mark_)) return "";
+  return fmt::format("entry {} does not continue the log after entry {}", found.first.value(),
+                     mark_.id.index.value());
+}
+
+ByteUse FrameCheck::check_other(const FoundFrame& found) {
+  const bool follows =
+      group_of(found.frame) == segment_.incarnation && (gap_ || found.follows(mark_));
+  if (!found.after) {
+    if (follows) return kept_ ? ByteUse::kCutOff : ByteUse::kMarkers;
+    damage(found.frame.bytes, fmt::format("a marker that tells of entry {} stands after entry {}",
+                                          found.first.value() - 1, mark_.id.index.value()));
+  } else {
+    if (follows && segment_.record.holes) return ByteUse::kSkips;
+    damage(found.frame.bytes,
+           fmt::format("a skip of entries {} to {} stands after entry {}", found.first.value(),
+                       found.after->id.index.value(), mark_.id.index.value()));
+  }
+  return ByteUse::kDamaged;
+}
+
+void FrameCheck::damage(std::uint64_t bytes, std::string what) {
+  ledger_.damage(ledger_.position(), bytes, std::move(what), meaning_);
+}
+
+void FrameCheck::use_frame(const Frame& frame, std::uint64_t content, ByteUse use) {
+  const std::uint64_t end = ledger_.position() + frame.bytes;
+  ledger_.use_until(ledger_.position() + content, use);
+  if (content_end(segment_.file.first(end), ledger_.position()) == ledger_.position()) {
+    ledger_.use_until(end, use);
+  } else {
+    ledger_.zeros_until(end, ByteUse::kPadding, segment_.file,
+                        "no record is touched; the disk changed bytes that nobody reads");
+  }
+}
+
+constexpr const char* kGroupHalts = "the group is halted at the next start; nothing is changed";
+constexpr const char* kReadsFail =
+    "reads fail at these records and name this place, the first halts the group; the rest is "
+    "served";
+constexpr const char* kNobodyReads =
+    "no record is touched; the disk changed bytes that nobody reads";
+
+// Checks the header block. `unreadable` is the consequence to report if its checksum is wrong.
+void check_header(ScrubLedger& ledger, const ScrubbedGroup& group, const SegmentRecord& record,
+                  Bytes file, const char* unreadable) {
+  const auto header = decode_segment_header(file.first(kBlockBytes));
+  const NodeIncarnation found = header ? header->node : NodeIncarnation();
+  const SegmentHeader ours{.group = group.group,
+                           .incarnation = group.incarnation,
+                           .segment = record.id,
+                           .node = group.node.value_or(found)};
+  const bool right = header && *header == ours;
+  if (!header) {
+    ledger.damage(0, kBlockBytes, "the header block does not check", unreadable);
+  } else if (!right) {
+    ledger.damage(
+        0, kBlockBytes,
+        fmt::format("this is segment {:016x} of group {} of incarnation {:x} of node incarnation "
+                    "{:x}: was a file copied here?",
+                    header->segment.value(), header->group.value(), header->incarnation.value(),
+                    header->node.value()),
+        kGroupHalts);
+  }
+  ledger.use_until(kFramesStart, right ? ByteUse::kHeader : ByteUse::kDamaged);
+}
+
+// Returns false if the file is too short to contain a frame.
+bool check_length(ScrubLedger& ledger, const SegmentRecord& record, Bytes file) {
+  const std::uint64_t wanted = std::max<std::uint64_t>(record.file_bytes, kFramesStart);
+  if (file.size() < wanted) {
+    ledger.damage(file.size(), 0, fmt::format("the file ends here; it was {} bytes long", wanted),
+                  kGroupHalts);
+  }
+  if (file.size() >= kFramesStart) return true;
+  ledger.use_until(file.size(), ByteUse::kDamaged);
+  return false;
+}
+
+void check_footer(ScrubLedger& ledger, const ScrubbedGroup& group, const SegmentRecord& record,
+                  Bytes file, const FrameCheck& walk) {
+  const std::uint64_t begin = ledger.position();
+  const std::uint64_t end = std::min<std::uint64_t>(begin + record.footer_bytes, file.size());
+  const Bytes footer = file.subspan(begin, end - begin);
+  auto index = SegmentIndex::decode(footer, group.incarnation, record.id);
+  std::string trouble;
+  if (!index) {
+    trouble = "the footer fails its checksum";
+  } else if (walk.whole()) {
+    // The footer may be older than a truncation of the segment.
+    index->truncate_after(record.after.id.index);
+    if (!std::ranges::equal(walk.index().encode(group.incarnation, record.id),
+                            index->encode(group.incarnation, record.id))) {
+      trouble = "the footer tells of other entries than the segment holds";
+    }
+  }
+  if (!trouble.empty()) ledger.damage(begin, end - begin, trouble, kGroupHalts);
+  ledger.use_until(end, trouble.empty() ? ByteUse::kFooter : ByteUse::kDamaged);
+}
+
+// Passes the findings in an unpacked segment on. Its map is not that of any file.
+class UnpackedFindings final : public ScrubVisitor {
+ public:
+  explicit UnpackedFindings(ScrubLedger& ledger) : ledger_(ledger) {}
+  void on_file(const std::string& /*path*/, const std::vector<ByteRange>& /*map*/) override {}
+  void on_finding(const Finding& finding) override {
+    Finding unpacked = finding;
+    unpacked.what = "once it is unpacked: " + finding.what;
+    ledger_.find(unpacked);
+  }
+
+ private:
+  ScrubLedger& ledger_;
+};
+
+}  // namespace
+
+void scrub_packed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
+                          const SegmentRecord& record, const PackedFile& file) {
+  std::vector<std::byte> bytes(std::min<std::uint64_t>(file.size().value_or(0), kScrubbedFileMax));
+  const auto read = file.read_at(0, bytes);
+  const auto damaged = read ? file.check() : std::unexpected(read.error());
+  if (!damaged) {
+    ledger.damage(0, file.stored_bytes(), "the disk does not read it: " + damaged.error().message(),
+                  "a failing disk: copy the directory away before anything else");
+    ledger.use_until(file.stored_bytes(), ByteUse::kDamaged);
+    return ledger.end_file();
+  }
+  for (const PackedFile::Range& range : *damaged) {
+    ledger.damage(range.position, range.bytes, "a part of the packed segment fails its checksum",
+                  "records are touched only if other findings in this file say so");
+    ledger.use_until(std::min(range.position, file.stored_bytes()), ByteUse::kPacked);
+    ledger.use_until(std::min(range.position + range.bytes, file.stored_bytes()),
+                     ByteUse::kDamaged);
+  }
+  ledger.use_until(file.stored_bytes(), ByteUse::kPacked);
+  UnpackedFindings findings(ledger);
+  ScrubLedger unpacked(findings);
+  unpacked.begin(ledger.path());
+  (void)scrub_sealed_segment(unpacked, group, record, bytes);
+  ledger.totals().entries += unpacked.totals().entries;
+  ledger.totals().records += unpacked.totals().records;
+  ledger.end_file();
+}
+
+LogMark scrub_sealed_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
+                             const SegmentRecord& record, Bytes file) {
+  if (!check_length(ledger, record, file)) return record.after;
+  check_header(ledger, group, record, file, "no record is touched: nothing is read from it");
+  const std::uint64_t frames_end =
+      std::clamp<std::uint64_t>(record.frames_end, kFramesStart, file.size());
+  const FrameCheck::Segment segment{
+      .record = record, .incarnation = group.incarnation, .file = file};
+  FrameCheck walk(ledger, segment);
+  walk.run(frames_end, frames_end, kReadsFail);
+  if (walk.whole() && walk.mark() != record.after) {
+    ledger.damage(frames_end, 0,
+                  fmt::format("the entries end with {}, and the manifest says {}",
+                              walk.mark().id.index.value(), record.after.id.index.value()),
+                  kReadsFail);
+  }
+  const std::uint64_t footer_at =
+      std::clamp<std::uint64_t>(record.footer_at, frames_end, file.size());
+  // Frames that the truncation removed are still in the file.
+  if (record.cut) walk.run(content_end(file.first(footer_at), frames_end), footer_at, kNobodyReads);
+  ledger.zeros_until(footer_at, ByteUse::kPadding, file, kNobodyReads);
+  check_footer(ledger, group, record, file, walk);
+  ledger.zeros_until(file.size(), ByteUse::kZeroTail, file, kNobodyReads);
+  return record.after;
+}
+
+LogMark scrub_active_segment(ScrubLedger& ledger, const ScrubbedGroup& group,
+                             const SegmentRecord& record, Bytes file) {
+  if (!check_length(ledger, record, file)) return record.before;
+  const TailScan scan = scan_tail(file, record, group.incarnation);
+  const bool blank = content_end(file.first(kBlockBytes), 0) == 0;
+  if (blank && scan.damage.empty() && scan.flushed == kFramesStart) {
+    // The log rolled into this segment, and a crash came before the first flush.
+    if (content_end(file, 0) != 0) {
+      ledger.find({.kind = FindingKind::kTorn,
+                   .path = ledger.path(),
+                   .byte = 0,
+                   .bytes = kBlockBytes,
+                   .what = "the header block was not written any more",
+                   .meaning = "the next start writes it; no record is touched"});
+    }
+    ledger.use_until(kFramesStart, ByteUse::kZeroTail);
+  } else {
+    check_header(ledger, group, record, file,
+                 "the next start writes it anew; no record is touched");
+  }
+  const FrameCheck::Segment segment{
+      .record = record, .incarnation = group.incarnation, .file = file};
+  FrameCheck walk(ledger, segment);
+  walk.run(scan.end, file.size(), kGroupHalts);
+  if (scan.torn()) {
+    ledger.find(
+        {.kind = FindingKind::kTorn,
+         .path = ledger.path(),
+         .byte = scan.end,
+         .bytes = scan.content_end - scan.end,
+         .what = fmt::format("a write that was cut short, of entry {} and what came after",
+                             scan.mark.id.index.next().value()),
+         .meaning = "never acknowledged, as far as the bytes tell; the next start cuts it"});
+    ledger.use_until(scan.content_end, ByteUse::kTorn);
+  } else if (!scan.damage.empty()) {
+    walk.run(scan.content_end, file.size(),
+             fmt::format("no torn write, for {}: {}", scan.damage, kGroupHalts));
+  }
+  ledger.zeros_until(file.size(), ByteUse::kZeroTail, file, kNobodyReads);
+  return walk.mark();
+}
+
+}  // namespace lignum::storage

@@ -1,0 +1,17 @@
+# Benchmarks. They are run by hand, not by ctest.
+add_executable(logger_bench logger_bench.cc)
+target_link_libraries(logger_bench PRIVATE lignum_flags lignum_client fmt::fmt)
+
+add_executable(rpc_bench rpc_bench.cc)
+target_link_libraries(rpc_bench PRIVATE lignum_raw_client lignum_rpc fmt::fmt)
+
+add_executable(kafka_bench kafka_bench.cc)
+target_link_libraries(kafka_bench PRIVATE lignum_flags lignum_kafka lignum_client fmt::fmt)
+
+find_package(benchmark QUIET)
+if(benchmark_FOUND)
+  add_executable(core_bench EXCLUDE_FROM_ALL core_bench.cc)
+  target_link_libraries(core_bench PRIVATE lignum_raft benchmark::benchmark)
+  add_executable(formats_bench EXCLUDE_FROM_ALL formats_bench.cc)
+  target_link_libraries(formats_bench PRIVATE lignum_formats benchmark::benchmark)
+endif()

@@ -1,0 +1,252 @@
+#!/usr/bin/env python3
+"""Searches and counts of one node beside VictoriaLogs, and the disk that both need.
+
+    tests/bench/search_bench.py build/release/bin --victoria-logs ~/go/bin/victoria-logs
+
+Both get the same JSON lines and are asked over HTTP, in turn. Their answers must agree. Times are
+medians. As root, searches are also made with an empty page cache. docs/design/0020-search.md has
+results.
+"""
+
+import argparse
+import json
+import os
+import pathlib
+import random
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.parse
+import urllib.request
+
+SERVICES = ["checkout", "cart", "search", "auth", "payment", "catalog", "shipping", "mail"]
+PATHS = [f"/api/v1/{thing}{verb}" for thing in ["cart", "orders", "users", "items", "search", "pay"]
+         for verb in ["", "/list", "/add", "/status"]]
+AGENTS = ["Mozilla/5.0 (X11; Linux x86_64) Firefox/128.0", "curl/8.5.0", "okhttp/4.12.0",
+          "Mozilla/5.0 (iPhone; CPU iPhone OS 17_5) Safari/604.1"]
+MESSAGES = ["request completed", "cache miss, loading from database", "calling upstream service",
+            "request received", "query finished", "response written"]
+DAY = 86400
+
+
+def rfc3339(moment):
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(moment)) + f".{int(moment * 1000) % 1000:03}Z"
+
+
+def write_service_log(path, records):
+    """A day of 40 hosts. A trace has ten records."""
+    draw = random.Random(1)
+    begin = time.time() - DAY
+    traces = []
+    with open(path, "w") as out:
+        for number in range(records):
+            if len(traces) < 20:
+                traces.append([10, f"{draw.getrandbits(128):032x}", draw.randrange(10**6),
+                               draw.choice(PATHS), draw.choice(AGENTS)])
+            trace = draw.choice(traces)
+            trace[0] -= 1
+            if trace[0] == 0:
+                traces.remove(trace)
+            luck, host = draw.random(), draw.randrange(40)
+            level, status, message = "debug" if luck < 0.25 else "info", 200, draw.choice(MESSAGES)
+            if luck < 0.02:
+                level, status = "error", draw.choice([500, 502, 503])
+                message = f"upstream timeout after {draw.randrange(1000, 3000)} ms: connection refused"
+            elif luck < 0.08:
+                level, status, message = "warn", draw.choice([404, 429]), "slow request"
+            out.write(
+                f'{{"time":"{rfc3339(begin + DAY * number / records)}","level":"{level}",'
+                f'"msg":"{message}","service":"{SERVICES[host % 8]}","host":"web{host}",'
+                f'"trace_id":"{trace[1]}","span_id":"{draw.getrandbits(64):016x}",'
+                f'"method":"{"GET" if luck > 0.3 else "POST"}","path":"{trace[3]}","status":{status},'
+                f'"duration_ms":{int(draw.lognormvariate(3, 1))},"user_id":{trace[2]},'
+                f'"user_agent":"{trace[4]}"}}\n')
+
+
+def samples_of(path, count):
+    """Lines from all over the file."""
+    size = os.path.getsize(path)
+    with open(path, "rb") as lines:
+        for number in range(count):
+            lines.seek(size * (2 * number + 1) // (2 * count))
+            lines.readline()
+            yield json.loads(lines.readline())
+
+
+def free_port():
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+def bytes_in(folder):
+    return sum(file.stat().st_size for file in pathlib.Path(folder).rglob("*") if file.is_file())
+
+
+class Server:
+    def __init__(self, name, folder):
+        self.name, self.folder, self.port = name, os.path.join(folder, name), free_port()
+
+    def start(self, command, ready):
+        self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+        while self.process.poll() is None:
+            try:
+                return self.get(ready)
+            except OSError:
+                time.sleep(0.05)
+        sys.exit(f"{command[0]} has ended")
+
+    def get(self, path, **parameters):
+        address = f"http://127.0.0.1:{self.port}{path}?{urllib.parse.urlencode(parameters)}"
+        with urllib.request.urlopen(address) as reply:
+            return reply.read().decode()
+
+    def peak_memory(self):
+        with open(f"/proc/{self.process.pid}/status") as status:
+            return next(int(line.split()[1]) >> 10 for line in status if line.startswith("VmHWM"))
+
+
+class Lignum(Server):
+    def __init__(self, name, folder, binaries):
+        super().__init__(name, folder)
+        endpoint = f"127.0.0.1:{free_port()}"
+        self.logctl = [f"{binaries}/logctl", "--endpoints", endpoint]
+        self.start([f"{binaries}/logd", "--data", self.folder, "--listen", endpoint, "--http",
+                    f"127.0.0.1:{self.port}"], "/readyz")
+
+    def groups(self):
+        return json.loads(subprocess.check_output(self.logctl + ["stat", "-o", "json"]))["groups"]
+
+    def load(self, path):
+        with open(path) as lines:
+            subprocess.run(self.logctl + ["append", "--create", "--json", "app"], stdin=lines, check=True)
+        while any(group.get("waiting_segments") for group in self.groups()):
+            time.sleep(0.5)
+        time.sleep(4)
+
+    def find(self, query, _, **times):
+        return len(self.get("/v1/streams/app/records", query=query, **times).splitlines())
+
+    def count(self, query, _, by):
+        lines = self.get("/v1/streams/app/counts", query=query, **({"by": by} if by else {}))
+        return sorted(json.loads(line)["records"] for line in lines.splitlines())
+
+    def disk(self):
+        """Of the sealed segments with their finders; and the share of the log that they hold."""
+        sealed = [path for path in pathlib.Path(self.folder).glob("groups/*/*.seg")
+                  if path.with_suffix(".find").exists()]
+        finders = sum(path.with_suffix(".find").stat().st_size for path in sealed)
+        packed = sum(path.stat().st_size for path in sealed)
+        groups = self.groups()
+        saved = sum(group["log_bytes"] + group["finder_bytes"] - group["disk_bytes"] for group in groups)
+        return packed, finders, min(1, (packed + saved) / sum(group["live_bytes"] for group in groups))
+
+
+class VictoriaLogs(Server):
+    def __init__(self, folder, binary):
+        super().__init__("VictoriaLogs", folder)
+        self.start([binary, f"-storageDataPath={self.folder}",
+                    f"-httpListenAddr=127.0.0.1:{self.port}"], "/health")
+
+    def load(self, path):
+        address = (f"http://127.0.0.1:{self.port}/insert/jsonline?_stream_fields=host&"
+                   "_msg_field=msg,_msg&_time_field=time,_time")
+        with open(path, "rb") as lines:
+            urllib.request.urlopen(urllib.request.Request(address, lines, {
+                "Content-Type": "application/stream+json",
+                "Content-Length": str(os.path.getsize(path))})).read()
+        self.get("/internal/force_flush")
+        time.sleep(6)
+        self.get("/internal/force_merge")
+        size = 0
+        while size != (size := bytes_in(self.folder)) or 'vl_active_force_merges 0' not in self.get("/metrics"):
+            time.sleep(2)
+
+    def find(self, _, query, since=None, until=None):
+        query += f" _time:[{since}, {until})" if since else ""
+        return len(self.get("/select/logsql/query", query=query).splitlines())
+
+    def count(self, _, query, by):
+        stats = f"{query} | stats {f'by ({by})' if by else ''} count() records"
+        return sorted(int(json.loads(line)["records"])
+                      for line in self.get("/select/logsql/query", query=stats).splitlines())
+
+
+def compare(servers, title, questions, cold=False):
+    """Each question is a function of a server."""
+    times = {server: [] for server in servers}
+    for question in questions:
+        answers = []
+        for server in servers:
+            if cold:
+                subprocess.run("sync; echo 1 > /proc/sys/vm/drop_caches", shell=True, check=True)
+            begin = time.perf_counter()
+            answers.append(question(server))
+            times[server].append(time.perf_counter() - begin)
+        if any(answer != answers[0] for answer in answers):
+            sys.exit(f"{title}: the answers differ: {str(answers)[:300]}")
+    print(f"{title:<34}" + "".join(f"{1000 * statistics.median(times[server]):>14.1f}" for server in servers),
+          flush=True)
+
+
+def ask_all(servers, path, rare):
+    samples = list(samples_of(path, 20))
+    print(f"{'milliseconds':<34}" + "".join(f"{server.name:>14}" for server in servers))
+    finds = [lambda server, query=f'{rare}:"{sample[rare]}"': server.find(query, query) for sample in samples]
+    compare(servers, f"find by {rare}", finds)
+    hours = [time.time() - 3600 * hour for hour in range(2, 23, 4)]
+    compare(servers, "a minute", [lambda server, at=int(at): server.find(
+        "", "*", since=rfc3339(at), until=rfc3339(at + 60)) for at in hours])
+    counts = [("count by host", "", "*", "host"), ("a word nowhere", "nowhere", "nowhere", ""),
+              ("a pattern nowhere", '~"No.?wh[ae]re"', '~"No.?wh[ae]re"', "")]
+    if "status" in samples[0]:
+        counts += [("count by level", "", "*", "level"),
+                   ("count errors by host", "level:error", "level:=error", "host"),
+                   ("count status:500 by host", "status:500", "status:500", "host"),
+                   ("count a word in every block", "timeout", "timeout", "host")]
+    for title, *question in counts:
+        compare(servers, title, [lambda server, question=question: server.count(*question)] * 5)
+    if os.geteuid() == 0:
+        compare(servers, f"find by {rare}, cold", finds[::4], cold=True)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("binaries", help="the folder with logd and logctl")
+    parser.add_argument("--victoria-logs", help="its binary")
+    parser.add_argument("--before", help="the folder with an older logd and logctl")
+    parser.add_argument("--records", type=int, default=2_000_000, help="of the log that is made up")
+    parser.add_argument("--input", help="JSON lines of the last day with a field host, in its place")
+    parser.add_argument("--rare", default="trace_id", help="a field with rare values")
+    options = parser.parse_args()
+    servers = []
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        try:
+            path = options.input or os.path.join(folder, "input")
+            if not options.input:
+                write_service_log(path, options.records)
+            servers.append(Lignum("Lignum", folder, options.binaries))
+            if options.before:
+                servers.append(Lignum("before", folder, options.before))
+            if options.victoria_logs:
+                servers.append(VictoriaLogs(folder, options.victoria_logs))
+            for server in servers:
+                server.load(path)
+            ask_all(servers, path, options.rare)
+            print(f"{'most memory, MiB':<34}" + "".join(f"{server.peak_memory():>14}" for server in servers))
+            print(f"{f'disk for {os.path.getsize(path) >> 20} MiB, MiB':<34}" +
+                  "".join(f"{bytes_in(server.folder) >> 20:>14}" for server in servers))
+            packed, finders, share = servers[0].disk()
+            print(f"sealed segments hold about {share:.0%} of the log in {packed / 2**20:.1f} MiB, "
+                  f"and have {finders / 2**20:.1f} MiB of finders")
+        finally:
+            for server in servers:
+                server.process.terminate()
+                server.process.wait()
+
+
+if __name__ == "__main__":
+    main()

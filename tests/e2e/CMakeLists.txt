@@ -1,0 +1,130 @@
+# Tests of the real processes: they start build/PRESET/bin/logd and logctl.
+lignum_library(lignum_cluster_support
+  SOURCES append_history.cc load_generator.cc
+  PUBLIC lignum_processes lignum_base lignum_client PRIVATE fmt::fmt)
+
+lignum_test(append_history_test
+  SOURCES append_history_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+
+if(TARGET logd)
+  lignum_test(hostile_client_test
+    SOURCES hostile_client_test.cc raw_peer.cc
+    LIBRARIES lignum_cluster_support lignum_wire lignum_formats fmt::fmt LABELS e2e)
+  lignum_test(crash_test
+    SOURCES crash_test.cc LIBRARIES lignum_cluster_support fmt::fmt
+    LABELS e2e stress threads)
+  add_dependencies(hostile_client_test logd)
+  add_dependencies(crash_test logd)
+endif()
+
+lignum_test(jepsen_cli_test
+  SOURCES jepsen_cli_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+target_compile_definitions(jepsen_cli_test PRIVATE LIGNUM_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
+add_dependencies(jepsen_cli_test jepsen)
+
+if(TARGET logd AND TARGET logctl)
+  lignum_test(address_change_test
+    SOURCES address_change_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  lignum_test(daemon_test
+    SOURCES daemon_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  target_compile_definitions(daemon_test PRIVATE LIGNUM_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
+  lignum_test(disk_fault_test
+    SOURCES disk_fault_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  lignum_test(memory_limit_test
+    SOURCES memory_limit_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  lignum_test(cli_test
+    SOURCES cli_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  target_compile_definitions(cli_test PRIVATE LIGNUM_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
+  add_dependencies(cli_test cli_verb_tests)
+  lignum_test(login_test
+    SOURCES login_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  lignum_test(logger_test
+    SOURCES logger_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  lignum_test(many_streams_test
+    SOURCES many_streams_test.cc raw_peer.cc
+    LIBRARIES lignum_cluster_support lignum_wire LABELS e2e)
+  lignum_test(unknown_outcome_test
+    SOURCES unknown_outcome_test.cc reply_dropping_proxy.cc raw_peer.cc
+    LIBRARIES lignum_cluster_support lignum_wire LABELS e2e)
+  lignum_test(restore_test
+    SOURCES restore_test.cc LIBRARIES lignum_cluster_support lignum_tail fmt::fmt
+    LABELS e2e stress)
+  target_compile_definitions(restore_test PRIVATE
+    LIGNUM_BACKUPS_DIR="${CMAKE_CURRENT_SOURCE_DIR}/backups")
+  lignum_test(docs_test
+    SOURCES docs_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  target_compile_definitions(docs_test PRIVATE
+    LIGNUM_SOURCE_DIR=std::filesystem::path\("${PROJECT_SOURCE_DIR}"\))
+  lignum_test(corruption_test
+    SOURCES corruption_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  lignum_test(append_pipe_test
+    SOURCES append_pipe_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  target_compile_definitions(append_pipe_test PRIVATE LIGNUM_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
+  lignum_test(follow_test
+    SOURCES follow_test.cc LIBRARIES lignum_cluster_support LABELS e2e)
+  lignum_test(follow_journal_test
+    SOURCES follow_journal_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  lignum_test(follow_stress_test
+    SOURCES follow_stress_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e stress)
+  lignum_test(verify_test
+    SOURCES verify_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  lignum_test(compressed_segment_test
+    SOURCES compressed_segment_test.cc
+    LIBRARIES lignum_cluster_support lignum_files fmt::fmt
+    LABELS e2e)
+  lignum_test(shard_move_test
+    SOURCES shard_move_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  lignum_test(jepsen_live_test
+    SOURCES jepsen_live_test.cc LIBRARIES lignum_processes LABELS e2e)
+  target_compile_definitions(jepsen_live_test PRIVATE LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+  add_dependencies(jepsen_live_test jepsen)
+  lignum_test(failover_test
+    SOURCES failover_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  lignum_test(security_test
+    SOURCES security_test.cc raw_peer.cc
+    LIBRARIES lignum_cluster_support lignum_tls lignum_wire fmt::fmt LABELS e2e)
+  lignum_test(many_nodes_test
+    SOURCES many_nodes_test.cc LIBRARIES lignum_cluster_support fmt::fmt LABELS e2e)
+  foreach(test daemon_test disk_fault_test cli_test corruption_test failover_test
+      follow_stress_test follow_test follow_journal_test jepsen_live_test logger_test
+      many_nodes_test many_streams_test docs_test memory_limit_test shard_move_test
+      unknown_outcome_test compressed_segment_test append_pipe_test restore_test security_test
+      verify_test)
+    add_dependencies(${test} logd logctl)
+  endforeach()
+
+  find_program(PYTHON3 python3)
+  if(PYTHON3 AND NOT LIGNUM_SANITIZE)
+    add_test(NAME wide_read COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/wide_read_test.py
+                                    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(wide_read PROPERTIES LABELS e2e TIMEOUT 180)
+    # Skipped without SeaweedFS: the script says how to get it.
+    add_test(NAME backup_s3 COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/s3_test.py
+      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(backup_s3 PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
+  endif()
+
+  if(PYTHON3)
+    foreach(test backup_security busy_shards list_permissions topic_config units)
+      add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
+        ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+      set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 180)
+    endforeach()
+    add_test(NAME systemd_units COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/systemd_test.py)
+    set_tests_properties(systemd_units PROPERTIES LABELS e2e TIMEOUT 180 SKIP_RETURN_CODE 77)
+    foreach(test Rotation MissedRotation Revocation IsolatedNode Audit)
+      add_test(NAME secrets_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/secrets_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(secrets_${test} PROPERTIES LABELS e2e TIMEOUT 300)
+    endforeach()
+    foreach(test Membership StreamList Tunnel FollowAfterLoss)
+      add_test(NAME operations_${test} COMMAND ${PYTHON3} -B
+        ${CMAKE_CURRENT_SOURCE_DIR}/operations_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${test})
+      set_tests_properties(operations_${test} PROPERTIES LABELS e2e TIMEOUT 300)
+    endforeach()
+  endif()
+
+  add_test(NAME demo COMMAND ${PROJECT_SOURCE_DIR}/tests/e2e/demo.sh
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --fast WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+  set_tests_properties(demo PROPERTIES LABELS e2e TIMEOUT 180)
+endif()

@@ -1,0 +1,252 @@
+#!/usr/bin/env bash
+# The demo: real logs go into a cluster of three while its servers die, and nothing is lost.
+# usage: demo.sh DIRECTORY_OF_BINARIES [--fast]      (./dev demo calls it)
+set -euo pipefail
+
+bin=$(cd "${1:?}" && pwd)
+# Each program writes so many records twenty times a second.
+burst=500
+case ${2:-} in
+  "") ;;
+  --fast) burst=100 ;;
+  *)
+    printf 'demo: unknown option %s (--fast)\n' "$2" >&2
+    exit 2
+    ;;
+esac
+# shellcheck source=tests/support/node.sh
+. "${BASH_SOURCE[0]%/*}/../support/node.sh"
+
+make_room demo
+logctl() { "$bin/logctl" --endpoints "$(printf '%s,' "${endpoints[@]}")" "$@"; }
+# Shows a command, then runs it.
+show() {
+  say "   \$ $*"
+  "$@" 2>&1 | sed 's/^./   &/'
+}
+
+# ---------------------------------------------------------------- the logs that go in
+
+# Each prints a log of this machine as JSON lines. It is empty if the machine has no such log.
+
+quoted='function quoted(s) { gsub(/[^ -~]/, " ", s); gsub(/[\\"]/, "\\\\&", s); return "\"" s "\"" }'
+
+# Debian's package log: a level by the action, the rest as fields.
+#   2026-11-23 11:21:54 status half-configured libc-bin:amd64 2.36-9+deb12u14
+packages_log() {
+  { cat /var/log/dpkg.log.1 /var/log/dpkg.log 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
+    NF >= 4 {
+      action = $3
+      level = "debug"
+      if (action == "install" || action == "upgrade") level = "info"
+      if (action == "remove" || action == "purge") level = "warn"
+      if (action == "conffile") level = "notice"
+      if (/error/) level = "error"
+      package = action == "status" ? $5 : $4
+      printf "{\"level\":\"%s\",\"action\":%s,\"package\":%s,\"message\":%s}\n",
+        level, quoted(action), quoted(package), quoted($0)
+    }'
+}
+
+# The log of the build: what was made, and a warning if it took long.
+builds_log() {
+  { cat build/*/.ninja_log 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
+    /^[0-9]/ {
+      took = $2 - $1
+      level = took > 20000 ? "warn" : took > 5000 ? "info" : "debug"
+      printf "{\"level\":\"%s\",\"message\":%s}\n", level, quoted($4 " in " took " ms")
+    }'
+}
+
+# The kernel's messages. Often only root may read them.
+#   <6>[    0.000000] Linux version 6.1.0
+kernel_log() {
+  { dmesg --raw 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
+    BEGIN { split("fatal alert critical error warn notice info debug", levels) }
+    match($0, /^<[0-9]+>/) {
+      printf "{\"level\":\"%s\",\"message\":%s}\n",
+        levels[substr($0, 2, RLENGTH - 2) % 8 + 1], quoted(substr($0, RLENGTH + 1))
+    }'
+}
+
+# What stands for which command, by update-alternatives.
+alternatives_log() {
+  { cat /var/log/alternatives.log 2>/dev/null || true; } | LC_ALL=C awk "$quoted"'
+    { printf "{\"level\":\"info\",\"message\":%s}\n", quoted($0) }'
+}
+
+# ---------------------------------------------------------------- the programs that write them
+
+# Writes a log line by line, again from the start when it ends, until $room/stop exists. Numbers the
+# records, and leaves their count in $room/STREAM.written.
+write_log() { # stream
+  awk -v burst="$burst" -v stop="$room/stop" -v written="$room/$1.written" '
+    { lines[NR] = substr($0, 2) }
+    END {
+      do {
+        for (i = 0; i < burst; i++) {
+          printf "{\"line\":\"%d\",%s\n", count + 1, lines[count % NR + 1]
+          count++
+        }
+        fflush()
+      } while (system("sleep 0.05; test -e " stop) != 0)
+      print count > written
+    }' "$room/$1.log"
+}
+
+# Starts a program that logs to a stream of its own. It begins with one of the servers, and uses the
+# others when that one is down.
+start_program() { # stream, server
+  mkfifo "$room/$1.pipe"
+  write_log "$1" >"$room/$1.pipe" &
+  helpers+=($!)
+  logctl --quiet streams create "$1" --shards 1
+  "$bin/logctl" --endpoints "${endpoints[$2]},$(printf '%s,' "${endpoints[@]}")" append "$1" --json \
+    <"$room/$1.pipe" >"$room/$1.out" 2>&1 &
+  appends+=($!)
+  helpers+=($!)
+  say "   \$ $1 | logctl append $1 --json        (through server $2)"
+}
+
+# Prints a port that nobody listens on, below those that the kernel gives to clients.
+free_port() {
+  local port=$((20000 + RANDOM % 10000))
+  while (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do port=$((port + 1)); done
+  echo "$port"
+}
+
+# ---------------------------------------------------------------- what is measured
+
+now_ms() { date +%s%3N; }
+seconds_since() { awk -v from="$1" -v to="$(now_ms)" 'BEGIN { printf "%.1f", (to - from) / 1000 }'; }
+redundant() { logctl cluster status -o json 2>/dev/null | grep -q '"can_lose":1,'; }
+joined() { logctl cluster status | grep -q "$1 *ok"; } # endpoint
+# True if each stream has a record from after this time.
+all_continue() { # milliseconds since 1970
+  local stream
+  for stream in "${streams[@]}"; do
+    [ "$(logctl tail -n 1 --format '%T' "$stream" 2>/dev/null)" -gt "$1" ] 2>/dev/null || return 1
+  done
+}
+# The longest time in which a stream took no record, from just before a moment on.
+longest_pause() { # milliseconds since 1970
+  local stream
+  for stream in "${streams[@]}"; do
+    logctl read "$stream" --since "@$(($1 / 1000 - 1))" --format '%T\n' |
+      awk 'NR > 1 && $1 - last > most { most = $1 - last } { last = $1 } END { print most + 0 }'
+  done | sort -n | tail -n 1
+}
+busiest() {
+  logctl cluster status | awk '$3 == "ok" && $5 > most { most = $5; node = $1 } END { print node }'
+}
+
+# Compares a stream with what its program wrote: the numbers 1, 2, 3 ...
+check() { # stream
+  local written
+  written=$(cat "$room/$1.written")
+  grep -q "^$written records appended to $1$" "$room/$1.out" || {
+    cat "$room/$1.out" >&2
+    die "$1: not all of its $written records were acknowledged"
+  }
+  logctl read "$1" -o json | sed -n 's/.*"line":"\([0-9]*\)".*/\1/p' |
+    awk -v stream="$1" -v written="$written" '
+      { if (seen[$1]++) doubled++; else if ($1 < last) reordered++; last = $1 }
+      END {
+        for (i = 1; i <= written; i++) lost += !(i in seen)
+        printf "   %-12s %d records acknowledged, %d read back: %d lost, %d doubled, %d out of order\n",
+          stream, written, NR, lost, doubled, reordered
+        exit lost + doubled + reordered > 0 || NR != written
+      }' || die "$1 is not what was acknowledged"
+}
+
+# ---------------------------------------------------------------- the demo
+
+# The first three logs that this machine has.
+streams=() appends=()
+for stream in packages builds kernel alternatives; do
+  "${stream}_log" >"$room/$stream.log"
+  if [ -s "$room/$stream.log" ] && [ ${#streams[@]} -lt 3 ]; then streams+=("$stream"); fi
+done
+[ ${#streams[@]} -gt 0 ] || die "this machine has no log to show"
+
+# Chosen before the servers start, because the first program needs all addresses.
+for node in 1 2 3 4; do endpoints[node]=127.0.0.1:$(free_port); done
+
+say "1. One server starts, and a program logs to it"
+start_node "$bin" 1
+say "   \$ logd --data data-1 --listen ${endpoints[1]}"
+began=$(now_ms)
+start_program "${streams[0]}" 1
+
+say
+say "2. Two more servers join while it logs, and more programs start"
+joined=$(now_ms)
+for node in 2 3; do
+  start_node "$bin" "$node" --join "${endpoints[1]}"
+  say "   \$ logd --data data-$node --listen ${endpoints[node]} --join ${endpoints[1]}"
+  if [ ${#streams[@]} -ge "$node" ]; then start_program "${streams[node - 1]}" "$node"; fi
+done
+wait_until redundant || die "the servers did not join"
+say "   After $(seconds_since "$joined") s all three have every record:"
+show logctl cluster status
+
+say
+victim=$(busiest)
+say "3. The leader dies while all programs log through it"
+say "   \$ kill -9 ${processes[victim]}        (server $victim)"
+killed=$(now_ms)
+end_node "$victim" KILL
+wait_until all_continue $((killed + 1000)) || die "the appends do not continue"
+say "   The other two elect a leader, and no program notices: appends pause for" \
+  "$(longest_pause "$killed") ms"
+killed=$(now_ms)
+start_node "$bin" "$victim" --join "${endpoints[victim % 3 + 1]}"
+wait_until redundant || die "server $victim did not catch up"
+say "   Server $victim is started again, and has caught up after $(seconds_since "$killed") s"
+
+say
+victim=$((victim % 3 + 1))
+say "4. Server $victim loses its disk"
+say "   \$ kill -9 ${processes[victim]}; rm -r data-$victim"
+end_node "$victim" KILL
+rm -r "$room/data-$victim"
+killed=$(now_ms)
+start_node "$bin" "$victim" --join "${endpoints[victim % 3 + 1]}"
+say "   \$ logd --data data-$victim --listen ${endpoints[victim]} --join ${endpoints[victim % 3 + 1]}"
+wait_until redundant || die "server $victim did not get its records back"
+say "   It has copied every record from the others after $(seconds_since "$killed") s"
+
+say
+say "5. Server 4 takes the place of server 1, which is drained and removed"
+start_node "$bin" 4 --join "${endpoints[2]}"
+say "   \$ logd --data data-4 --listen ${endpoints[4]} --join ${endpoints[2]}"
+wait_until joined "${endpoints[4]}" || die "server 4 did not join"
+show logctl node drain 1
+end_node 1 TERM
+show logctl node remove 1
+
+say
+say "6. The programs end. Is everything there?"
+touch "$room/stop"
+for process in "${appends[@]}"; do
+  wait "$process" || {
+    cat "$room"/*.out >&2
+    die "an append failed"
+  }
+done
+took=$(($(now_ms) - began))
+for stream in "${streams[@]}"; do check "$stream"; done
+show logctl verify --cluster
+
+say
+say "7. The servers stop, and their data directories are checked"
+for node in 2 3 4; do end_node "$node" TERM; done
+for node in 2 3 4; do
+  (cd "$room" && show logctl verify "data-$node")
+done
+
+total=$(cat "$room"/*.written | awk '{ n += $1 } END { print n }')
+say
+say "Every acknowledged record is there, once and in order:" \
+  "$total in $((took / 1000)) s," \
+  "$((total * 1000 / took)) per second."

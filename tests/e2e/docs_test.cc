@@ -1,0 +1,182 @@
+// What the documents say about the programs is true: every flag has its place in the manual, every
+// command that a document shows exists.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cctype>
+#include <cstddef>
+#include <filesystem>
+#include <set>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "jepsen/live/process.h"
+
+namespace lignum::cluster {
+namespace {
+
+using testing::HasSubstr;
+
+std::string document(const std::filesystem::path& path) {
+  const std::string text = read_file(LIGNUM_SOURCE_DIR / path);
+  EXPECT_FALSE(text.empty()) << path << " is missing";
+  return text;
+}
+
+std::string help(std::vector<std::string> command) {
+  command.emplace_back("--help");
+  return run({.command = std::move(command)}).out;
+}
+
+// Every --flag in a help text.
+std::set<std::string> flags_in(std::string_view text) {
+  std::set<std::string> flags;
+  for (std::size_t at = text.find("--"); at != std::string_view::npos; at = text.find("--", at)) {
+    std::size_t end = at + 2;
+    while (end < text.size() &&
+           (std::islower(static_cast<unsigned char>(text[end])) != 0 || text[end] == '-')) {
+      ++end;
+    }
+    if (end > at + 3) {
+      flags.emplace(text.substr(at, end - at));
+    }
+    at = end;
+  }
+  return flags;
+}
+
+TEST(Manual, OfLogdNamesEveryFlag) {
+  const std::string manual = document("docs/man/logd.8.scd");
+  const auto flags = flags_in(help({"logd"}));
+  EXPECT_GT(flags.size(), 10);
+  for (const std::string& flag : flags) {
+    EXPECT_THAT(manual, HasSubstr(flag));
+  }
+}
+
+// The lines of a help text that describe options. Examples may have flags of other programs.
+std::string options_in(const std::string& text) {
+  std::istringstream lines(text);
+  std::string options;
+  for (std::string line; std::getline(lines, line);) {
+    if (line.starts_with("  -")) options += line + "\n";
+  }
+  return options;
+}
+
+// The verbs that a help text lists.
+std::vector<std::string> verbs_in(const std::string& text) {
+  std::istringstream lines(text);
+  std::vector<std::string> verbs;
+  std::string line;
+  while (std::getline(lines, line) && line != "Subcommands:") {
+  }
+  while (std::getline(lines, line) && !line.empty()) {
+    std::istringstream words(line);
+    words >> verbs.emplace_back();
+  }
+  return verbs;
+}
+
+// The synopsis has a line such as "*logctl* *node* *drain*|*undrain* _NODE_".
+void expect_synopsis(const std::string& manual, const std::vector<std::string>& command) {
+  std::string start;
+  for (std::size_t i = 0; i < std::min<std::size_t>(command.size(), 2); ++i) {
+    start += "*" + command[i] + "* ";
+  }
+  start.pop_back();
+  std::istringstream lines(manual);
+  bool found = false;
+  for (std::string line; std::getline(lines, line);) {
+    found = found || (line.starts_with(start) && line.contains("*" + command.back() + "*"));
+  }
+  EXPECT_TRUE(found) << "no synopsis of " << testing::PrintToString(command);
+}
+
+// Returns how many commands there are.
+int expect_described(const std::string& manual, const std::vector<std::string>& command) {
+  const std::string text = help(command);
+  for (const std::string& flag : flags_in(options_in(text))) {
+    EXPECT_TRUE(manual.contains(flag)) << command.back() << " " << flag;
+  }
+  const std::vector<std::string> verbs = verbs_in(text);
+  if (verbs.empty()) expect_synopsis(manual, command);
+  int count = 1;
+  for (const std::string& verb : verbs) {
+    std::vector<std::string> longer = command;
+    longer.push_back(verb);
+    count += expect_described(manual, longer);
+  }
+  return count;
+}
+
+TEST(Manual, OfLogctlNamesEveryVerbAndItsFlags) {
+  EXPECT_GT(expect_described(document("docs/man/logctl.1.scd"), {"logctl"}), 30);
+}
+
+// `./dev package` stops at an error in a page.
+TEST(Manual, ScdocUnderstandsThePages) {
+  if (run({.command = {"/bin/sh", "-c", "command -v scdoc"}}).exit_code != 0) {
+    GTEST_SKIP() << "scdoc is not installed";
+  }
+  for (const char* page : {"docs/man/logctl.1.scd", "docs/man/logd.8.scd"}) {
+    const RunResult made = run({.command = {"/bin/sh", "-c", "exec scdoc"}}, document(page));
+    EXPECT_EQ(made.exit_code, 0) << page << ": " << made.err;
+    EXPECT_THAT(made.out, HasSubstr(".TH")) << page;
+  }
+}
+
+// "logctl streams create app" as words, from the start of a shown command to its end.
+std::vector<std::string> words_of(std::string_view command) {
+  std::istringstream in{std::string(command)};
+  std::vector<std::string> words;
+  for (std::string word; in >> word;) {
+    words.push_back(word);
+  }
+  return words;
+}
+
+// The verbs of a command line: what leads it before the first flag or argument.
+bool exists(const std::vector<std::string>& words) {
+  std::vector<std::string> command = {"logctl"};
+  if (words.empty()) {
+    return true;
+  }
+  command.push_back(words[0]);
+  const bool has_second = words[0] == "streams" || words[0] == "bench" || words[0] == "node";
+  if (has_second && words.size() > 1) {
+    command.push_back(words[1]);
+  }
+  command.emplace_back("--help");
+  return run({.command = command}).exit_code == 0;
+}
+
+TEST(Manual, CommandsThatDocumentsShowExist) {
+  for (const char* name : {"README.md", "docs/HACKING.md", "docs/operating/running.md",
+                           "docs/operating/disk-failure.md"}) {
+    const std::string text = document(name);
+    for (std::string_view rest = text; !rest.empty();) {
+      const std::string_view line = rest.substr(0, rest.find('\n'));
+      rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+      constexpr std::string_view kCall = "$ logctl ";
+      if (const std::size_t at = line.find(kCall); at != std::string_view::npos) {
+        EXPECT_TRUE(exists(words_of(line.substr(at + kCall.size())))) << name << ": " << line;
+      }
+    }
+  }
+}
+
+// A test builds and runs them (tests/net/client/install_test.cmake).
+TEST(Manual, OfTheLoggerShowsThePrograms) {
+  const std::string manual = document("docs/logger.md");
+  EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/logging.cc")));
+  EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/spdlog_logging.cc")));
+}
+
+}  // namespace
+}  // namespace lignum::cluster

@@ -1,0 +1,31 @@
+// Login lines, as people paste them: a line that is accepted is printed as one that means the same,
+// and no error contains a key.
+
+#include <string_view>
+
+#include "net/client/connection_string.h"
+#include "raft/base/check.h"
+#include "raft/base/payload.h"
+#include "tests/fuzz/fuzz.h"
+
+namespace lignum::fuzz {
+
+void fuzz_one(Bytes bytes) {
+  const std::string_view text = text_of(bytes);
+  const auto line = parse_login_line(text);
+  if (!line) {
+    // The beginning is named where it is missing.
+    constexpr std::string_view kKeyStart = "lgn_";
+    const std::string_view message = line.error().message();
+    for (auto at = text.find(kKeyStart); at != std::string_view::npos;
+         at = text.find(kKeyStart, at + 1)) {
+      const std::string_view key = text.substr(at, kKeyStart.size() + 8);
+      CHECK(key.size() < kKeyStart.size() + 8 || !message.contains(key));
+    }
+    return;
+  }
+  const auto again = parse_login_line(print_login_line(*line));
+  CHECK(again.has_value() && *again == *line);
+}
+
+}  // namespace lignum::fuzz

@@ -1,0 +1,161 @@
+// Good histories, spoiled where readers choose: by label, by time, by a place to begin.
+
+#include "jepsen/check/reader_check.h"
+
+#include <gtest/gtest.h>
+
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/check/violation.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "tests/jepsen/check/history_builder.h"
+#include "tests/jepsen/check/history_mutations.h"
+
+namespace lignum::jepsen {
+namespace {
+
+// A tail that begins at the offset, and one more event of it.
+void add_tail(Draft& draft, Offset from, const Tail& event) {
+  Tail next = event;
+  next.client = 40;
+  next.from = from;
+  next.at = kLate;
+  draft.tails.push_back(
+      {.tail = {.client = 40, .event = TailEvent::kStart, .from = from, .at = kLate},
+       .values = {}});
+  draft.tails.push_back({.tail = next, .values = {}});
+}
+
+// One that wants only a part of the records.
+DraftTail* pick_choice(Random& random, Draft& draft) {
+  return pick(random, draft.tails, [&](const DraftTail& one) {
+    return one.tail.event == TailEvent::kRecords && one.tail.wanted != Wanted{} &&
+           kept(draft, one.tail.from);
+  });
+}
+
+// A search whose answer is kept, and not the first of what was searched.
+Search* pick_search(Random& random, Draft& draft) {
+  return pick(random, draft.searches, [&](const Search& one) {
+    return one.found && *one.found > one.start && kept(draft, *one.found);
+  });
+}
+
+const std::vector<Mutation> kChoiceMutations = {
+    {.name = "a tail passed by a record that it wanted",
+     .rule = Rule::kMissed,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           const Append* const append = pick_ok(random, draft);
+           if (append == nullptr) return false;
+           add_tail(draft, *append->offset,
+                    {.event = TailEvent::kPass, .to = append->offset->next()});
+           return true;
+         }},
+    {.name = "a tail ended before a record that it wanted",
+     .rule = Rule::kMissed,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           const Append* const append = pick_ok(random, draft);
+           if (append == nullptr) return false;
+           add_tail(draft, *append->offset,
+                    {.event = TailEvent::kEnd, .to = append->offset->next()});
+           return true;
+         }},
+    {.name = "a tail began behind a record that it wanted",
+     .rule = Rule::kMissed,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           const Append* const append = pick_ok(random, draft);
+           if (append == nullptr) return false;
+           add_tail(draft, Offset(0), {.event = TailEvent::kBegin, .to = append->offset->next()});
+           return true;
+         }},
+    {.name = "a tail began behind what was appended after it",
+     .rule = Rule::kMissed,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           const Append* const append = pick_ok(random, draft);
+           if (append == nullptr) return false;
+           add_tail(draft, Offset(0),
+                    {.event = TailEvent::kBegin,
+                     .to = append->offset->next(),
+                     .wanted = {.called_after = append->invoked - 1}});
+           return true;
+         }},
+    {.name = "a tail was given a label that it did not want",
+     .rule = Rule::kMissed,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           DraftTail* const tail = pick_choice(random, draft);
+           if (tail == nullptr) return false;
+           tail->tail.wanted.labels = ~tail->tail.wanted.labels;
+           return true;
+         }},
+    {.name = "a tail was given a record of after its end",
+     .rule = Rule::kMissed,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           DraftTail* const tail = pick_choice(random, draft);
+           if (tail == nullptr) return false;
+           tail->tail.wanted.until = 1;
+           return true;
+         }},
+    {.name = "a record has two append times",
+     .rule = Rule::kTime,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           const Append* const append = pick_ok(random, draft);
+           if (append == nullptr) return false;
+           draft.stamps.push_back({.who = 40, .from = *append->offset, .time = kLate});
+           return true;
+         }},
+    {.name = "a record is older than the one before it",
+     .rule = Rule::kTime,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           Stamp* const stamp =
+               pick(random, draft.stamps, [](const Stamp& one) { return one.from > Offset(0); });
+           if (stamp == nullptr) return false;
+           stamp->time = -kLate;
+           return true;
+         }},
+    {.name = "a search found too late a record",
+     .rule = Rule::kTime,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           Search* const search = pick_search(random, draft);
+           if (search == nullptr) return false;
+           search->found = search->found->next();
+           return true;
+         }},
+    {.name = "a search found too early a record",
+     .rule = Rule::kTime,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           Search* const search = pick_search(random, draft);
+           if (search == nullptr) return false;
+           search->found = Offset(search->found->value() - 1);
+           return true;
+         }},
+    {.name = "a search found nothing where there is something",
+     .rule = Rule::kTime,
+     .spoil =
+         [](Random& random, Draft& draft) {
+           Search* const search = pick_search(random, draft);
+           if (search == nullptr) return false;
+           search->found.reset();
+           return true;
+         }},
+};
+
+class EveryChoice : public testing::TestWithParam<Mutation> {};
+
+TEST_P(EveryChoice, IsNoticedByItsRule) { expect_noticed(GetParam()); }
+
+INSTANTIATE_TEST_SUITE_P(Readers, EveryChoice, testing::ValuesIn(kChoiceMutations), spoil_name);
+
+}  // namespace
+}  // namespace lignum::jepsen

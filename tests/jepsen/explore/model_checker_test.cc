@@ -1,0 +1,82 @@
+// Every order of events of a small cluster. LIGNUM_STRESS=full takes the large scopes that
+// docs/raft.md names; `jepsen explore` takes any.
+
+#include <gtest/gtest.h>
+
+#include <cstdlib>
+#include <iostream>
+#include <string_view>
+
+#include "jepsen/explore/model_checker.h"
+#ifdef LIGNUM_MUTANTS
+#include "raft/base/mutant.h"
+#endif
+
+namespace lignum::jepsen {
+namespace {
+
+bool full_proof() {
+  const char* proof = std::getenv("LIGNUM_STRESS");
+  return proof != nullptr && std::string_view(proof) == "full";
+}
+
+Exploration run(const Scope& scope) {
+  Exploration found = explore(scope, [](const ExplorationProgress&) {});
+  std::cout << found.states << " states, " << found.events << " events\n";
+  return found;
+}
+
+void expect_clean(const Exploration& found) {
+  EXPECT_TRUE(found.complete);
+  EXPECT_EQ(found.violation, "");
+  // The scope reaches what it is about.
+  EXPECT_GT(found.fulfilled, 0U);
+}
+
+TEST(SmallScope, OneLeaderOneAppend) {
+  const Exploration found =
+      run({.replicas = 3, .elections = 1, .appends = 1, .crashes = 0, .drops = 0});
+  expect_clean(found);
+  EXPECT_GT(found.states, 1000U);
+}
+
+// The smallest one with a leader after a leader, or beside one: what a vote is given for matters.
+constexpr Scope kTwoLeaders{.replicas = 3, .elections = 2, .appends = 0, .crashes = 0, .drops = 0};
+
+TEST(SmallScope, ThreeReplicasTwoElections) {
+  const Exploration found = run(kTwoLeaders);
+  expect_clean(found);
+  EXPECT_GT(found.states, 50'000U);
+}
+
+#ifdef LIGNUM_MUTANTS
+TEST(SmallScope, OnlyASecondElectionShowsVotesForTooShortALog) {
+  const Mutant before = selected_mutant();
+  selected_mutant() = Mutant::kVoteByDurableLog;
+  expect_clean(run({.replicas = 3, .elections = 1, .appends = 1, .crashes = 0, .drops = 0}));
+  EXPECT_EQ(run(kTwoLeaders).violation, "a leader lacks a committed entry");
+  selected_mutant() = before;
+}
+#endif
+
+TEST(SmallScope, TwoReplicasTwoElectionsACrashAndALostMessage) {
+  expect_clean(run({.replicas = 2, .elections = 2, .appends = 1, .crashes = 1, .drops = 1}));
+}
+
+TEST(SmallScope, ThreeReplicasTwoAppendsACrashAndALostMessage) {
+  if (!full_proof()) GTEST_SKIP() << "minutes: LIGNUM_STRESS=full";
+  expect_clean(run({.replicas = 3, .elections = 1, .appends = 2, .crashes = 1, .drops = 1}));
+}
+
+TEST(SmallScope, ThreeReplicasTwoElectionsAndAnAppend) {
+  if (!full_proof()) GTEST_SKIP() << "half a minute and a gigabyte: LIGNUM_STRESS=full";
+  expect_clean(run({.replicas = 3, .elections = 2, .appends = 1, .crashes = 0, .drops = 0}));
+}
+
+TEST(SmallScope, ThreeReplicasTwoElectionsAndACrash) {
+  if (!full_proof()) GTEST_SKIP() << "ten seconds: LIGNUM_STRESS=full";
+  expect_clean(run({.replicas = 3, .elections = 2, .appends = 0, .crashes = 1, .drops = 0}));
+}
+
+}  // namespace
+}  // namespace lignum::jepsen

@@ -1,0 +1,138 @@
+// Runs in processes of their own: what comes back from one that ends, and from one that dies.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <signal.h>
+#include <cstddef>
+
+#include <atomic>
+#include <csignal>
+#include <string>
+#include <vector>
+
+#include "jepsen/seed_report.h"
+#include "jepsen/seed_runner.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/run.h"
+#include "jepsen/sim/run_plan.h"
+#include "jepsen/single_run.h"
+#include "raft/base/check.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/mutant.h"
+#include "raft/base/mutant_list.h"
+
+namespace lignum::jepsen {
+namespace {
+
+using testing::AllOf;
+using testing::HasSubstr;
+using testing::StartsWith;
+
+RunPlan short_plan() {
+  RunPlan plan = draw_plan(7);
+  plan.fire = 5 * net::kSecond;
+  return plan;
+}
+
+// A plan that contradicts itself: the simulator's own CHECK ends the run when everything is to be
+// healed.
+RunPlan crashing_plan() {
+  RunPlan plan = short_plan();
+  plan.faults.wipe = net::kSecond;
+  plan.held_down = 1;
+  return plan;
+}
+constexpr const char* kItsCheck = "CHECK failed: plan_.wipe == 0 || held == 0";
+
+TEST(ReportLine, HoldsTheWholeReport) {
+  RunReport report = run_plan(short_plan(), nullptr);
+  report.verdict = Verdict::kLiveness;
+  report.what = "at 1.5 s: two\nlines";
+  const RunReport parsed = parse_report(report_line(report));
+  EXPECT_EQ(report_line(parsed), report_line(report));
+  EXPECT_EQ(parsed.what, "at 1.5 s: two lines");
+  EXPECT_EQ(parsed.trace_hash, report.trace_hash);
+  EXPECT_EQ(parsed.faults, report.faults);
+  EXPECT_EQ(parsed.rare, report.rare);
+  ASSERT_FALSE(report.struck.empty());
+  ASSERT_EQ(parsed.struck.size(), report.struck.size());
+  EXPECT_EQ(parsed.struck.back().id, report.struck.back().id);
+  EXPECT_EQ(parsed.struck.back().what, report.struck.back().what);
+}
+
+TEST(RunProcess, SaysWhyItDied) {
+  RunProcess killed([](int) { ::raise(SIGKILL); });
+  EXPECT_FALSE(killed.read());
+  EXPECT_EQ(killed.wait(), "signal 9 (Killed)");
+  RunProcess checked([](int pipe) {
+    send_line(pipe, "first");
+    CHECK(pipe < 0);
+  });
+  std::vector<std::string> lines;
+  while (const auto more = checked.read()) lines.insert(lines.end(), more->begin(), more->end());
+  EXPECT_THAT(lines, testing::ElementsAre("first"));
+  EXPECT_THAT(checked.wait(), StartsWith("CHECK failed: pipe < 0 at "));
+}
+
+TEST(RunApart, IsTheSameRun) {
+  EXPECT_EQ(report_line(run_apart(short_plan(), nullptr)),
+            report_line(run_plan(short_plan(), nullptr)));
+}
+
+TEST(SingleRun, ACrashIsAVerdictAndItsStoryIsTold) {
+  testing::internal::CaptureStdout();
+  const int code = tell_run(crashing_plan(), {.trace = true});
+  const std::string told = testing::internal::GetCapturedStdout();
+  EXPECT_EQ(code, 5);
+  EXPECT_THAT(told, AllOf(HasSubstr(" phase    setup\n"), HasSubstr(" phase    calm\n"),
+                          HasSubstr(std::string("\n  crash: ") + kItsCheck)));
+}
+
+TEST(SingleRun, ACrashShrinksToWhatItNeeds) {
+  testing::internal::CaptureStdout();
+  const int code = tell_run(crashing_plan(), {.trace = true, .shrink = true});
+  const std::string told = testing::internal::GetCapturedStdout();
+  EXPECT_EQ(code, 5);
+  const std::size_t shrunk = told.find("shrunk to:\n");
+  ASSERT_NE(shrunk, std::string::npos);
+  // Only what is left of the run is told.
+  EXPECT_GT(told.find(" phase "), shrunk);
+  EXPECT_THAT(told.substr(shrunk), HasSubstr(" phase    calm\n"));
+  // It needs no strike at all.
+  EXPECT_THAT(told.substr(shrunk), AllOf(HasSubstr(kItsCheck), Not(HasSubstr(" s: "))));
+}
+
+TEST(SingleRun, OfACleanRunThereIsNothingToShrink) {
+  testing::internal::CaptureStdout();
+  EXPECT_EQ(tell_run(short_plan(), {.shrink = true}), 0);
+  EXPECT_THAT(testing::internal::GetCapturedStdout(), HasSubstr("clean: nothing to shrink"));
+}
+
+TEST(SeedFarm, TellsOfWhatRanUntilItWasInterrupted) {
+  const std::atomic<bool> interrupted{true};
+  const FarmReport report = run_seeds({1, 2, 3, 4, 5, 6, 7, 8}, {.interrupted = &interrupted});
+  EXPECT_TRUE(report.interrupted);
+  EXPECT_LT(report.seeds, 8);
+  EXPECT_THAT(report.failed, testing::IsEmpty());
+}
+
+TEST(MutantHunt, OnlyAKillerThatTheListNamesShowsABug) {
+  const MutantLine line{.mutant = Mutant::kNone,
+                        .name = "none",
+                        .place = "nowhere",
+                        .bug = "none",
+                        .killers = {"leads term #, which", "LogView::restore"}};
+  const auto by = [&line](Verdict verdict, const char* what) {
+    return noticed_by(line, {.seed = 1, .verdict = verdict, .what = what});
+  };
+  EXPECT_EQ(by(Verdict::kSafety, "at 1.5 s: node 1, group 2: leads term 7, which node 10 led"),
+            "leads term #, which");
+  EXPECT_EQ(by(Verdict::kCrash, "CHECK failed: a at b.cc:17 (void LogView::restore())"),
+            "LogView::restore");
+  EXPECT_EQ(by(Verdict::kCrash, "signal 11 (Segmentation fault)"), "");
+  EXPECT_EQ(by(Verdict::kLiveness, "at 1.5 s: a node does not serve"), "");
+  EXPECT_EQ(by(Verdict::kSafety, "at 1.5 s: lost: shard 1/0 at 3"), "");
+}
+
+}  // namespace
+}  // namespace lignum::jepsen

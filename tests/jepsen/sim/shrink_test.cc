@@ -1,0 +1,79 @@
+// What is left of a failing run: the little that fails for the same reason.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/nemesis/sim_nemesis.h"
+#include "jepsen/sim/run.h"
+#include "jepsen/sim/run_plan.h"
+#include "jepsen/sim/shrink.h"
+#include "raft/base/monotonic_time.h"
+
+namespace lignum::jepsen {
+namespace {
+
+using testing::ElementsAre;
+
+TEST(Reason, IsWhatWentWrongWithoutItsNumbers) {
+  EXPECT_EQ(reason_of("at 12.345678 s: node 1, group 2: leads term 7, which node 10 led"),
+            "node #, group #: leads term #, which node # led");
+  EXPECT_EQ(reason_of("at rest"), "at rest");
+  EXPECT_EQ(reason_of("CHECK failed: a at b.cc:17"), reason_of("CHECK failed: a at b.cc:4"));
+  EXPECT_NE(reason_of("signal 6 (Aborted)"), reason_of("signal 11 (Segmentation fault)"));
+}
+
+// Strikes of three kinds, eight of each: together `needed` are one bug; of the others any three are
+// another bug with the same verdict.
+struct FakeRuns {
+  Verdict verdict = Verdict::kSafety;
+  std::set<StrikeId> needed{{.kind = 1, .number = 3}, {.kind = 2, .number = 6}};
+
+  RunReport operator()(const RunPlan& plan) const {
+    constexpr std::uint64_t kOfEach = 8;
+    RunReport report;
+    std::uint64_t of_needed = 0;
+    for (std::size_t kind = 0; kind < 3; ++kind) {
+      for (std::uint64_t number = 0; number < kOfEach; ++number) {
+        const StrikeId id{.kind = kind, .number = number};
+        if (plan.faults.only && !plan.faults.only->contains(id)) continue;
+        of_needed += needed.contains(id) ? 1 : 0;
+        // Who crashes leaves no ids.
+        report.struck.push_back({.id = verdict == Verdict::kCrash ? StrikeId{} : id,
+                                 .what = kind == 0   ? "pause"
+                                         : kind == 1 ? "power cut"
+                                                     : "partition"});
+      }
+    }
+    report.verdict = verdict;
+    if (of_needed == needed.size()) {
+      report.what = "at 1.000000 s: lost: shard " + std::to_string(report.struck.size());
+    } else if (report.struck.size() >= 3) {
+      report.what = "at 1.000000 s: duplicate: shard 1";
+    } else {
+      report.verdict = Verdict::kClean;
+    }
+    return report;
+  }
+};
+
+TEST(Shrink, KeepsTheReasonAndNotOnlyTheVerdict) {
+  for (const Verdict verdict : {Verdict::kSafety, Verdict::kLiveness, Verdict::kCrash}) {
+    const FakeRuns runs{.verdict = verdict};
+    const RunPlan plan = draw_plan(1);
+    const Shrunk shrunk = shrink(plan, runs(plan), runs);
+    EXPECT_EQ(shrunk.report.verdict, verdict);
+    EXPECT_EQ(reason_of(shrunk.report.what), "lost: shard #");
+    ASSERT_TRUE(shrunk.plan.faults.only.has_value());
+    EXPECT_EQ(*shrunk.plan.faults.only, runs.needed) << verdict_name(verdict);
+    EXPECT_EQ(shrunk.report.struck.size(), 2U);
+  }
+}
+
+}  // namespace
+}  // namespace lignum::jepsen

@@ -1,0 +1,119 @@
+// What a tail may show, and in which order.
+
+#include "jepsen/sim/checker/tail_order_checker.h"
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "jepsen/check/history.h"
+#include "jepsen/sim/env/sim_network.h"
+#include "jepsen/sim/env/world.h"
+#include "jepsen/sim/workload/record_registry.h"
+#include "jepsen/sim/workload/workload.h"
+#include "net/client/client.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+
+namespace lignum::jepsen {
+namespace {
+
+constexpr ShardKey kFirst{.stream = StreamId(1), .shard = ShardNumber(0)};
+constexpr ShardKey kSecond{.stream = StreamId(1), .shard = ShardNumber(1)};
+
+class TailWitnessTest : public ::testing::Test {
+ protected:
+  TailWitnessTest() : network(world, 1), workload(world, network, 0, {}) {}
+
+  [[nodiscard]] static ReaderPlaces both() {
+    ReaderPlaces places;
+    places.shards[kFirst];
+    places.shards[kSecond];
+    return places;
+  }
+  // A record that was appended with `appended`, as a tail shows it.
+  void show(TailWitness& witness, ShardKey shard, std::uint64_t offset, TimeUs time,
+            Level appended = Level::kInfo, Level shown = Level::kInfo) {
+    const Value value(1, next_++);
+    const std::vector<std::byte> bytes = record_bytes(value, 20);
+    workload.book().note(value, {.value = bytes, .level = appended});
+    witness.take({.stream = "app",
+                  .stream_id = shard.stream,
+                  .shard = shard.shard,
+                  .offset = Offset(offset),
+                  .append_time = time,
+                  .value = bytes,
+                  .level = shown});
+  }
+  [[nodiscard]] std::string breach() const {
+    return world.breach() ? world.breach()->what : std::string();
+  }
+
+  World world{1, nullptr};
+  SimNetwork network;
+  Workload workload;
+  std::uint64_t next_ = 0;
+};
+
+TEST_F(TailWitnessTest, TheOrderIsByTimeThenShardThenOffset) {
+  TailWitness witness(workload, both(), {});
+  show(witness, kSecond, 0, 10);
+  show(witness, kFirst, 0, 20);
+  show(witness, kFirst, 1, 20);
+  show(witness, kSecond, 1, 20);
+  EXPECT_EQ(breach(), "");
+  show(witness, kFirst, 2, 20);
+  EXPECT_TRUE(breach().contains("is out of order: 2 of shard 1/0")) << breach();
+}
+
+TEST_F(TailWitnessTest, TheOrderHoldsAcrossACursor) {
+  TailWitness before(workload, both(), {});
+  show(before, kFirst, 0, 20);
+  TailWitness after(workload, before.places(), {});
+  EXPECT_EQ(breach(), "");
+  show(after, kSecond, 0, 10);
+  EXPECT_TRUE(breach().contains("is out of order")) << breach();
+}
+
+TEST_F(TailWitnessTest, ARecordWithAnotherLevelIsNoticed) {
+  TailWitness witness(workload, both(), {});
+  show(witness, kFirst, 0, 10, Level::kInfo, Level::kWarn);
+  EXPECT_TRUE(breach().contains("another key, level or field")) << breach();
+}
+
+TEST_F(TailWitnessTest, ARecordOfAnotherShardIsNoticed) {
+  ReaderPlaces places;
+  places.shards[kFirst];
+  TailWitness witness(workload, places, {});
+  show(witness, kSecond, 0, 10);
+  EXPECT_TRUE(breach().contains("which it does not read")) << breach();
+}
+
+TEST_F(TailWitnessTest, MoreThanTheLastRecordsIsNoticed) {
+  TailWitness witness(workload, both(), {});
+  show(witness, kFirst, 0, 10);
+  show(witness, kFirst, 1, 20);
+  witness.end_last(1, {{kFirst, Offset(2)}});
+  EXPECT_TRUE(breach().contains("was to show the last 1 records, and showed 2")) << breach();
+}
+
+// Two of the last three were trimmed after the tail had found its start.
+TEST_F(TailWitnessTest, TrimmedRecordsCountAmongTheLast) {
+  workload.add({.name = "app", .id = kFirst.stream, .shards = 2});
+  TailWitness witness(workload, both(), {});
+  witness.take(Gap{.stream = "app", .shard = kFirst.shard, .from = Offset(4), .to = Offset(6)});
+  show(witness, kSecond, 7, 50);
+  witness.end_last(3, {{kFirst, Offset(6)}, {kSecond, Offset(8)}});
+  EXPECT_EQ(breach(), "");
+  const Tail& before = workload.history().shard(kSecond).tails().back();
+  EXPECT_EQ(before.event, TailEvent::kBegin);
+  EXPECT_EQ(before.to, Offset(7));
+  // Older records may well exist.
+  EXPECT_EQ(before.wanted.since, 51);
+}
+
+}  // namespace
+}  // namespace lignum::jepsen

@@ -1,0 +1,89 @@
+#include "net/client/connection_string.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+
+namespace lignum {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::Not;
+
+const std::string kSecret = "x4Zq-_0123456789abcdefghijklmnopqrstuvwxyzA";
+const std::string kKey = "lgn_" + kSecret;
+const std::string kCluster = "ZeuH0123456789abcdefghijklmnopqrstuvwxyzABC";
+const std::string kOther = "Other123456789abcdefghijklmnopqrstuvwxyzABC";
+
+// `text` with KEY and CLUSTER in place of a key and a public key.
+std::string fill(std::string text) {
+  for (const auto& [word, value] : {std::pair("KEY", kKey), std::pair("CLUSTER", kCluster)}) {
+    const std::string_view name = word;
+    for (auto at = text.find(name); at != std::string::npos; at = text.find(name, at)) {
+      text.replace(at, name.size(), value);
+      at += value.size();
+    }
+  }
+  return text;
+}
+
+TEST(LoginLine, HasEverythingToLogIn) {
+  const auto line =
+      parse_login_line(fill("lignum://ada:KEY@10.0.0.1:7400,[::1]:7401/CLUSTER,") + kOther);
+  ASSERT_TRUE(line) << line.error().message();
+  EXPECT_EQ(line->user, "ada");
+  EXPECT_EQ(line->key, kKey);
+  EXPECT_THAT(line->endpoints, ElementsAre("10.0.0.1:7400", "[::1]:7401"));
+  EXPECT_THAT(line->cluster_keys, ElementsAre(kCluster, kOther));
+}
+
+TEST(LoginLine, NeedsNoAddresses) {
+  const std::string text = fill("lignum://ada@example.org:KEY@/CLUSTER");
+  const auto line = parse_login_line("\n " + text + "\r\n");
+  ASSERT_TRUE(line) << line.error().message();
+  EXPECT_EQ(line->user, "ada@example.org");
+  EXPECT_THAT(line->endpoints, IsEmpty());
+  EXPECT_EQ(print_login_line(*line), text);
+}
+
+TEST(LoginLine, IsRefusedByThePartThatIsWrongWithoutItsKey) {
+  for (const auto& [form, complaint] : std::vector<std::pair<std::string, std::string>>{
+           {"", "it is empty"},
+           {" \n", "it is empty"},
+           {"KEY", "begin with lignum://"},
+           {"\"lignum://ada:KEY@a:1/CLUSTER\"", "begin with lignum://"},
+           {"https://ada:KEY@a:1/CLUSTER", "begin with lignum://"},
+           {"lignum://ada:KEY", "no user or no key"},
+           {"lignum://KEY@a:1/CLUSTER", "no user or no key"},
+           {"lignum://:KEY@a:1/CLUSTER", "no user"},
+           {"lignum://ada:secret@a:1/CLUSTER", "the key must begin with lgn_"},
+           {"lignum://ada:lgn_x4Zq-_0123456789@a:1/CLUSTER", "the key is incomplete"},
+           {"lignum://ada:KEY%@a:1/CLUSTER", "the key has characters"},
+           {"lignum://ada:KEY@10.0.0.1/CLUSTER", "'10.0.0.1' is not an endpoint: it has no port"},
+           {"lignum://ada:KEY@a:1,KEY:2/CLUSTER", "a key among the addresses"},
+           {"lignum://ada:KEY@a:1", "the public key of the cluster is missing"},
+           {"lignum://ada:KEY@a:1/", "the public key of the cluster, its last part, is incomplete"},
+           {"lignum://ada:KEY@a:1/CLUSTER,", "incomplete"},
+           {"lignum://ada:KEY@a:1/ZeuH", "incomplete"},
+           {"lignum://ada:KEY@a:1/CLUSTER/", "characters that do not belong"},
+           {"lignum://ada:KEY@a:1/CLUSTERlignum://ada:KEY@a:1/CLUSTER",
+            "characters that do not belong"},
+           {"lignum://ada:KEY@a:1\n/CLUSTER", "copy it as one line"}}) {
+    const auto line = parse_login_line(fill(form));
+    ASSERT_FALSE(line) << form;
+    EXPECT_EQ(line.error().code(), Errc::kInvalidArgument);
+    EXPECT_THAT(line.error().message(), HasSubstr(complaint)) << form;
+    EXPECT_THAT(line.error().message(), Not(HasSubstr(kSecret.substr(0, 10)))) << form;
+  }
+}
+
+}  // namespace
+}  // namespace lignum

@@ -1,0 +1,844 @@
+// The producer core against a model of the cluster, over a network that loses connections, delays,
+// reorders, and delivers late what its sender had given up.
+
+#include "net/client/producer/producer.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <deque>
+#include <limits>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/producer/producer_batch.h"
+#include "net/client/producer/producer_shard.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/record_batch.h"
+#include "tests/net/model_cluster.h"
+
+namespace lignum::net {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+Producer::Options small_options() {
+  Producer::Options options;
+  options.settings.batch_bytes = 400;
+  options.settings.append_deadline = 3 * kSecond;
+  options.settings.attempt_timeout = kSecond;
+  options.settings.backoff = {.first = 10 * kMillisecond, .most = 100 * kMillisecond};
+  options.buffer_bytes_max = 1 << 20;
+  options.seed = 7;
+  return options;
+}
+
+// One producer whose effects the test carries out by hand.
+class Bench {
+ public:
+  explicit Bench(Producer::Options options = small_options()) : producer(options) {}
+
+  void append(const std::string& value, const std::string& key = "") {
+    const std::vector<std::byte> bytes = to_bytes(value);
+    const std::vector<std::byte> key_bytes = to_bytes(key);
+    BorrowedRecord record;
+    record.value = bytes;
+    if (!key.empty()) {
+      record.key = key_bytes;
+    }
+    const auto added = producer.append(
+        "app", record,
+        {.listener = nullptr,
+         .tag = 0,
+         .callback = [this, value](Result<AppendAck> ack) { outcomes.emplace(value, ack); }},
+        {.moment = now, .wall = 1000});
+    ASSERT_TRUE(added.has_value()) << added.error().describe();
+  }
+
+  // Answers resolve and init at once.
+  void turn() {
+    for (int i = 0; i < 4; ++i) {
+      producer.turn(now);
+      Producer::Output output = producer.take_output();
+      for (const std::string& name : output.resolve) {
+        wire::Request request;
+        request.mutable_resolve()->add_names(name);
+        const auto answer = cluster.handle(request, {});
+        if (answer->response.resolve().streams().empty()) {
+          producer.on_stream_failed(name, Error(Errc::kNotFound, "gone"));
+        } else {
+          producer.on_stream(answer->response.resolve().streams(0), {.moment = now, .wall = 1000});
+        }
+      }
+      if (output.init_producer) {
+        ++identities;
+        producer.on_identity(ProducerId(identities), first_epoch);
+      }
+      for (SendBatch& send : output.sends) {
+        sends.push_back(std::move(send));
+      }
+      for (const AppendOutcome& outcome : output.outcomes) {
+        outcome.waiters.deliver(outcome.first);
+      }
+    }
+  }
+
+  static wire::Request request_of(const SendBatch& send) {
+    wire::Request request;
+    request.mutable_append()->set_stream(send.shard.stream.value());
+    request.mutable_append()->set_shard(send.shard.shard.value());
+    if (send.expected) {
+      request.mutable_append()->set_expected_offset(send.expected->value());
+    }
+    return request;
+  }
+
+  // The server acts on the oldest send; the answer arrives.
+  void serve() {
+    const SendBatch send = take_send();
+    const auto answer = cluster.handle(request_of(send), send.batch.bytes());
+    reply(send, {.error = failure_of(answer->response),
+                 .maybe_processed = false,
+                 .response = answer->response,
+                 .payload = {}});
+  }
+  void refuse(Errc code, std::uint32_t retry_ms = 0) {
+    const SendBatch send = take_send();
+    auto answer = ModelCluster::failure(request_of(send), code);
+    if (retry_ms > 0) answer.response.mutable_failure()->set_retry_ms(retry_ms);
+    reply(send, {.error = failure_of(answer.response),
+                 .maybe_processed = false,
+                 .response = answer.response,
+                 .payload = {}});
+  }
+  // The connection breaks after the request had left; the server did or did not act.
+  void lose(bool acted) {
+    const SendBatch send = take_send();
+    if (acted) {
+      cluster.handle(request_of(send), send.batch.bytes());
+    }
+    reply(send, {.error = Error(Errc::kUnavailable, "connection lost"),
+                 .maybe_processed = true,
+                 .response = {},
+                 .payload = {}});
+  }
+  // No connection to the shard's node was accepted.
+  void turn_away(Errc code) {
+    reply(take_send(), {.error = Error(code, "another key"),
+                        .maybe_processed = false,
+                        .response = {},
+                        .payload = {}});
+  }
+  SendBatch take_send() {
+    SendBatch send = std::move(sends.front());
+    sends.pop_front();
+    return send;
+  }
+  void reply(const SendBatch& send, const CallResult& result) {
+    producer.on_reply(send.shard, send.attempt, result, now);
+    turn();
+  }
+  void pass(Moment time) {
+    now += time;
+    turn();
+  }
+  [[nodiscard]] std::string code(const std::string& value) const {
+    const auto found = outcomes.find(value);
+    if (found == outcomes.end()) {
+      return "open";
+    }
+    return found->second ? "ok" : std::string(errc_name(found->second.error().code()));
+  }
+  [[nodiscard]] std::vector<std::string> log() { return cluster.values(stream, 0); }
+
+  ModelCluster cluster;
+  StreamId stream = cluster.create("app", 1, 1);
+  Producer producer;
+  Moment now = 1;
+  std::deque<SendBatch> sends;
+  std::map<std::string, Result<AppendAck>> outcomes;
+  std::int64_t identities = 0;
+  std::int16_t first_epoch = 0;
+};
+
+TEST(ProducerTest, LoneAppendLeavesAtOnce) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), 1U);
+  bench.serve();
+  EXPECT_EQ(bench.code("a"), "ok");
+  EXPECT_EQ(bench.producer.buffered_bytes(), 0U);
+}
+
+TEST(ProducerTest, BurstGathersBehindTheBatchesOnTheirWay) {
+  Bench bench;
+  bench.append("0");
+  bench.turn();
+  bench.append("1");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), ProducerShard::kEagerMax);
+  for (int i = 2; i < 9; ++i) {
+    bench.append(std::to_string(i));
+    bench.turn();
+  }
+  EXPECT_EQ(bench.sends.size(), ProducerShard::kEagerMax);
+  bench.serve();
+  ASSERT_EQ(bench.sends.size(), 2U);
+  EXPECT_EQ(parse_batch_header(bench.sends.back().batch.bytes())->record_count, 7);
+}
+
+TEST(ProducerTest, NeverMoreThanFiveBatchesOnTheirWay) {
+  Bench bench;
+  for (int i = 0; i < 40; ++i) {
+    bench.append(std::string(300, static_cast<char>('a' + i % 26)) + std::to_string(i));
+    bench.turn();
+  }
+  EXPECT_EQ(bench.sends.size(), ProducerShard::kUnacknowledgedMax);
+}
+
+TEST(ProducerTest, LingerHoldsAnOpenBatchBack) {
+  auto options = small_options();
+  options.settings.linger = 5 * kMillisecond;
+  Bench bench(options);
+  bench.append("first");
+  bench.turn();
+  EXPECT_THAT(bench.sends, IsEmpty());
+  EXPECT_LE(bench.producer.next_wakeup(), bench.now + 5 * kMillisecond);
+  bench.pass(5 * kMillisecond);
+  EXPECT_EQ(bench.sends.size(), 1U);
+}
+
+TEST(ProducerTest, LostAnswerIsAskedForWithTheSameBytes) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  const Payload first = bench.sends.front().batch;
+  bench.lose(true);
+  EXPECT_EQ(bench.code("a"), "open");
+  bench.pass(kSecond);
+  ASSERT_EQ(bench.sends.size(), 1U);
+  EXPECT_TRUE(std::ranges::equal(bench.sends.front().batch.bytes(), first.bytes()));
+  bench.serve();
+  EXPECT_EQ(bench.code("a"), "ok");
+  EXPECT_THAT(bench.log(), ElementsAre("a"));
+}
+
+TEST(ProducerTest, NothingMoreLeavesUntilTheRetryIsDone) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.append("b");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), 2U);
+  bench.refuse(Errc::kNotLeader);
+  bench.append("c");
+  bench.pass(kSecond / 2);
+  ASSERT_EQ(bench.sends.size(), 1U);  // b is still on its way
+  bench.serve();                      // out of sequence: a was not admitted
+  bench.pass(kSecond / 2);
+  while (!bench.sends.empty()) {
+    bench.serve();
+  }
+  EXPECT_THAT(bench.log(), ElementsAre("a", "b", "c"));
+  EXPECT_EQ(bench.identities, 1);
+}
+
+TEST(ProducerTest, DeadlineOfASentBatchIsUnknownAndTheSessionGoesOnUnderItsNextEpoch) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  const SendBatch limbo = bench.sends.front();
+  bench.lose(false);
+  for (int i = 0; i < 40 && bench.code("a") == "open"; ++i) {
+    bench.pass(100 * kMillisecond);
+    while (!bench.sends.empty()) {
+      bench.lose(false);
+    }
+  }
+  EXPECT_EQ(bench.code("a"), "unknown-outcome");
+  bench.append("b");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), 1U);
+  bench.serve();
+  EXPECT_EQ(bench.code("b"), "ok");
+  EXPECT_EQ(bench.identities, 1);
+  // When the lost request arrives after all it does not step behind what came later.
+  bench.cluster.handle(Bench::request_of(limbo), limbo.batch.bytes());
+  EXPECT_THAT(bench.log(), ElementsAre("b"));
+}
+
+TEST(ProducerTest, WhatArrivesBeforeTheNextEpochKeepsItsPlace) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  const SendBatch limbo = bench.take_send();
+  bench.pass(10 * kSecond);
+  EXPECT_EQ(bench.code("a"), "unknown-outcome");
+  bench.cluster.handle(Bench::request_of(limbo), limbo.batch.bytes());
+  for (const char* value : {"b", "c"}) {
+    bench.append(value);
+    bench.turn();
+    bench.serve();
+    EXPECT_EQ(bench.code(value), "ok");
+  }
+  EXPECT_THAT(bench.log(), ElementsAre("a", "b", "c"));
+  EXPECT_EQ(bench.identities, 1);
+}
+
+// The first batch of all hangs; the shard knows nothing of its producer when the next one comes.
+TEST(ProducerTest, AFirstBatchThatWasGivenUpDoesNotLandBehindTheNextOne) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  const SendBatch limbo = bench.take_send();
+  bench.pass(kSecond / 2);
+  bench.append("b");
+  bench.turn();
+  while (bench.code("a") == "open") {
+    while (!bench.sends.empty()) bench.refuse(Errc::kOverloaded);
+    bench.pass(100 * kMillisecond);
+  }
+  EXPECT_EQ(bench.code("a"), "unknown-outcome");
+  for (int i = 0; i < 20 && bench.code("b") == "open"; ++i) {
+    while (!bench.sends.empty()) bench.serve();
+    bench.pass(100 * kMillisecond);
+  }
+  EXPECT_EQ(bench.code("b"), "ok");
+  bench.cluster.handle(Bench::request_of(limbo), limbo.batch.bytes());
+  EXPECT_THAT(bench.log(), ElementsAre("b"));
+  EXPECT_EQ(bench.identities, 1);
+}
+
+// An epoch is 16 bits wide.
+TEST(ProducerTest, AfterTheLastEpochTheSessionGoesOnUnderAFreshId) {
+  Bench bench;
+  bench.first_epoch = std::numeric_limits<std::int16_t>::max() - 1;
+  for (const char* value : {"a", "b", "c"}) {
+    bench.append(value);
+    bench.turn();
+    ASSERT_EQ(bench.sends.size(), 1U) << value;
+    bench.sends.clear();
+    bench.pass(10 * kSecond);
+    EXPECT_EQ(bench.code(value), "unknown-outcome");
+  }
+  EXPECT_EQ(bench.identities, 2);
+}
+
+TEST(ProducerTest, DeadlineOfAnUnsentBatchIsATimeout) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.append("b");
+  bench.turn();
+  bench.append("c");
+  bench.turn();
+  bench.pass(10 * kSecond);
+  EXPECT_EQ(bench.code("c"), "timeout");
+  EXPECT_EQ(bench.code("a"), "unknown-outcome");
+}
+
+// What comes during an outage gathers in one batch, which ends with its first record.
+TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
+  Bench bench;
+  const auto refuse_until = [&](Moment time) {
+    while (bench.now < time) {
+      while (!bench.sends.empty()) bench.refuse(Errc::kOverloaded);
+      bench.pass(100 * kMillisecond);
+    }
+  };
+  for (const char* const value : {"first", "second"}) {
+    bench.append(value);
+    bench.turn();
+  }
+  ASSERT_EQ(bench.sends.size(), ProducerShard::kEagerMax);
+  refuse_until(kSecond);
+  bench.append("old");
+  refuse_until(2800 * kMillisecond);
+  bench.append("young");
+  refuse_until(4200 * kMillisecond);
+  EXPECT_EQ(bench.code("old"), "timeout");
+  EXPECT_EQ(bench.code("young"), "open");
+  for (int i = 0; i < 10 && bench.code("young") == "open"; ++i) {
+    while (!bench.sends.empty()) bench.serve();
+    bench.pass(100 * kMillisecond);
+  }
+  EXPECT_EQ(bench.code("young"), "ok");
+  EXPECT_THAT(bench.log(), ElementsAre("young"));
+}
+
+TEST(ProducerTest, AResolveThatTimedOutFailsOnlyWhatIsTooLate) {
+  Producer producer(small_options());
+  const auto append = [&](Moment now) {
+    const auto added =
+        producer.append("app", {}, {.listener = nullptr, .tag = 0, .callback = [](const auto&) {}},
+                        {.moment = now, .wall = 1});
+    ASSERT_TRUE(added.has_value());
+  };
+  append(0);
+  producer.turn(0);
+  EXPECT_THAT(producer.take_output().resolve, ElementsAre("app"));
+  append(2 * kSecond);
+  producer.on_stream_failed("app", Error(Errc::kTimeout, "no answer"));
+  producer.turn(3 * kSecond);
+  const Producer::Output output = producer.take_output();
+  EXPECT_EQ(output.outcomes.size(), 1U);
+  EXPECT_THAT(output.resolve, ElementsAre("app"));
+  EXPECT_FALSE(producer.idle());
+}
+
+// The server remembers five batches: one whose answer is lost must be among them when it is sent
+// again, however quickly those behind it were acknowledged.
+TEST(ProducerTest, ABatchWhoseAnswerHangsIsNotLeftBehind) {
+  Bench bench;
+  bench.append("0");
+  bench.turn();
+  const SendBatch hanging = bench.take_send();
+  bench.cluster.handle(Bench::request_of(hanging), hanging.batch.bytes());
+  std::vector<std::string> values = {"0"};
+  for (int i = 1; i < 10; ++i) {
+    values.push_back(std::to_string(i));
+    bench.append(values.back());
+    bench.turn();
+    while (!bench.sends.empty()) bench.serve();
+  }
+  bench.reply(hanging, {.error = Error(Errc::kUnavailable, "connection lost"),
+                        .maybe_processed = true,
+                        .response = {},
+                        .payload = {}});
+  for (int i = 0; i < 10 && !bench.producer.idle(); ++i) {
+    bench.pass(100 * kMillisecond);
+    while (!bench.sends.empty()) bench.serve();
+  }
+  for (const std::string& value : values) EXPECT_EQ(bench.code(value), "ok") << value;
+  EXPECT_EQ(bench.log(), values);
+}
+
+TEST(ProducerTest, RefusedAllTheTimeIsATimeoutNotUnknown) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  for (int i = 0; i < 100 && bench.code("a") == "open"; ++i) {
+    while (!bench.sends.empty()) {
+      bench.refuse(Errc::kOverloaded);
+    }
+    bench.pass(100 * kMillisecond);
+  }
+  EXPECT_EQ(bench.code("a"), "timeout");
+  bench.append("b");
+  bench.turn();
+  bench.serve();
+  EXPECT_THAT(bench.log(), ElementsAre("b"));
+  EXPECT_EQ(bench.identities, 1);  // its numbers were never used
+}
+
+TEST(ProducerTest, AServerThatAsksForAPauseGetsIt) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.refuse(Errc::kOverloaded, 700);
+  bench.pass(699 * kMillisecond);
+  EXPECT_TRUE(bench.sends.empty());
+  bench.pass(kMillisecond);
+  EXPECT_EQ(bench.sends.size(), 1U);
+}
+
+TEST(ProducerTest, ForgottenSessionNeverRepeatsWhatMayBeInTheLog) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.lose(true);
+  bench.cluster.evict(bench.stream, 0);
+  bench.pass(kSecond);
+  bench.serve();
+  EXPECT_EQ(bench.code("a"), "unknown-outcome");
+  bench.append("b");
+  bench.pass(kSecond);
+  bench.serve();
+  EXPECT_EQ(bench.code("b"), "ok");
+  EXPECT_THAT(bench.log(), ElementsAre("a", "b"));
+}
+
+TEST(ProducerTest, ForgottenSessionResendsWhatWasRefused) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.serve();
+  bench.cluster.evict(bench.stream, 0);
+  bench.append("b");
+  bench.turn();
+  bench.serve();
+  // Its next epoch is as unknown; a fresh id is not.
+  for (int i = 0; i < 2; ++i) {
+    EXPECT_EQ(bench.code("b"), "open");
+    bench.pass(kSecond);
+    bench.serve();
+  }
+  EXPECT_EQ(bench.identities, 2);
+  EXPECT_EQ(bench.code("b"), "ok");
+  EXPECT_THAT(bench.log(), ElementsAre("a", "b"));
+}
+
+// The shard has forgotten a younger producer, so it cannot tell this one, which never was there,
+// from one that was forgotten, too.
+TEST(ProducerTest, AnIdOlderThanWhatWasForgottenIsChangedForAFreshOne) {
+  Bench bench;
+  bench.append("first");
+  bench.append("second");
+  bench.turn();
+  bench.append("third");
+  bench.turn();
+  bench.append("fourth");
+  ASSERT_EQ(bench.sends.size(), 2U);
+  bench.cluster.shard(bench.stream, 0).evicted = ProducerId(1);
+  bench.serve();
+  // The connection breaks behind the refusal; what was on its way cannot have been taken either.
+  bench.lose(true);
+  EXPECT_EQ(bench.code("first"), "open");
+  for (int i = 0; i < 20 && bench.code("fourth") == "open"; ++i) {
+    bench.pass(100 * kMillisecond);
+    while (!bench.sends.empty()) {
+      bench.serve();
+    }
+  }
+  for (const char* const value : {"first", "second", "third", "fourth"}) {
+    EXPECT_EQ(bench.code(value), "ok") << value;
+  }
+  EXPECT_THAT(bench.log(), ElementsAre("first", "second", "third", "fourth"));
+  EXPECT_EQ(bench.identities, 2);
+}
+
+// The retry of a first batch must not be taken for a beginning, nor be sent under another id.
+TEST(ProducerTest, AFirstBatchThatMayHaveBeenForgottenIsUnknownAndNeverTwice) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.append("b");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), 2U);
+  bench.lose(true);
+  bench.lose(true);
+  bench.cluster.evict(bench.stream, 0);
+  for (int i = 0; i < 20 && bench.code("b") == "open"; ++i) {
+    bench.pass(100 * kMillisecond);
+    while (!bench.sends.empty()) {
+      bench.serve();
+    }
+  }
+  EXPECT_EQ(bench.code("a"), "unknown-outcome");
+  EXPECT_EQ(bench.code("b"), "unknown-outcome");
+  EXPECT_THAT(bench.log(), ElementsAre("a", "b"));
+}
+
+// The routing may be old, so a few other attempts are worth it.
+TEST(ProducerTest, ARefusedConnectionIsNotTriedUntilTheDeadline) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.turn_away(Errc::kPermissionDenied);
+  bench.pass(100 * kMillisecond);
+  bench.serve();
+  EXPECT_EQ(bench.code("a"), "ok");
+  bench.append("b");
+  bench.turn();
+  while (bench.code("b") == "open") {
+    while (!bench.sends.empty()) bench.turn_away(Errc::kPermissionDenied);
+    bench.pass(100 * kMillisecond);
+  }
+  EXPECT_EQ(bench.code("b"), "permission-denied");
+}
+
+TEST(ProducerTest, FinalRefusalFailsItsBatchOnly) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.append("b");
+  bench.turn();
+  bench.refuse(Errc::kTooLarge);
+  EXPECT_EQ(bench.code("a"), "too-large");
+  for (int i = 0; i < 20 && bench.code("b") == "open"; ++i) {
+    while (!bench.sends.empty()) {
+      bench.serve();
+    }
+    bench.pass(100 * kMillisecond);
+  }
+  EXPECT_EQ(bench.code("b"), "ok");
+  EXPECT_THAT(bench.log(), ElementsAre("b"));
+}
+
+// A group that halted takes nothing until somebody acts, so nobody is kept waiting for it; a batch
+// that was damaged on its way is sent again.
+// Else what was appended behind a long outage would stand behind a hole.
+TEST(ProducerTest, WhereItStopsAtAFailureNothingLeavesBehindOne) {
+  Producer::Options options = small_options();
+  options.settings.stop_at_failure = true;
+  Bench bench(options);
+  for (const std::string value : {"a", "b", "c", "d"}) {
+    bench.append(value);
+    bench.turn();
+  }
+  bench.serve();
+  bench.refuse(Errc::kInvalidArgument);
+  bench.turn();
+  EXPECT_EQ(bench.code("a"), "ok");
+  EXPECT_EQ(bench.code("b"), "invalid-argument");
+  EXPECT_EQ(bench.code("c"), "cancelled");
+  EXPECT_EQ(bench.code("d"), "cancelled");
+  bench.append("e");
+  bench.turn();
+  EXPECT_EQ(bench.code("e"), "cancelled");
+  while (!bench.sends.empty()) bench.serve();
+  EXPECT_THAT(bench.log(), ElementsAre("a"));
+}
+
+TEST(ProducerTest, AHaltedGroupEndsTheBatchAtOnceAndADamagedBatchIsSentAgain) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.refuse(Errc::kCorrupt);
+  EXPECT_EQ(bench.code("a"), "open");
+  bench.pass(kSecond);
+  ASSERT_EQ(bench.sends.size(), 1U);
+  bench.refuse(Errc::kHalted);
+  EXPECT_EQ(bench.code("a"), "halted");
+  bench.pass(kSecond);
+  EXPECT_TRUE(bench.sends.empty());
+}
+
+TEST(ProducerTest, NumbersOfABatchStillOnItsWayAreNotUsedAgain) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.append("b");
+  bench.turn();
+  bench.refuse(Errc::kTooLarge);
+  const SendBatch limbo = bench.take_send();  // b under its first number, not yet arrived
+  bench.pass(kSecond);
+  ASSERT_EQ(bench.sends.size(), 1U);
+  bench.serve();
+  EXPECT_EQ(bench.code("b"), "ok");
+  bench.cluster.handle(Bench::request_of(limbo), limbo.batch.bytes());
+  EXPECT_THAT(bench.log(), ElementsAre("b"));
+}
+
+TEST(ProducerTest, DeletedStreamFailsItsRecords) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.cluster.remove("app");
+  bench.serve();
+  EXPECT_EQ(bench.code("a"), "not-found");
+  bench.append("b");
+  bench.turn();
+  EXPECT_EQ(bench.code("b"), "not-found");
+  EXPECT_TRUE(bench.producer.idle());
+}
+
+// The catalogue of a node may be behind.
+TEST(ProducerTest, ADeletedStreamDoesNotComeBackInPlaceOfTheNewOne) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  bench.serve();
+  wire::Request request;
+  request.mutable_resolve()->add_names("app");
+  const auto resolve = [&] {
+    return bench.cluster.handle(request, {})->response.resolve().streams(0);
+  };
+  const wire::StreamInfo old = resolve();
+  bench.cluster.remove("app");
+  bench.stream = bench.cluster.create("app", 1, 1);
+  bench.producer.on_stream(resolve(), {.moment = bench.now, .wall = 1000});
+  bench.producer.on_stream(old, {.moment = bench.now, .wall = 1000});
+  bench.append("b");
+  bench.turn();
+  bench.serve();
+  EXPECT_EQ(bench.code("b"), "ok");
+  EXPECT_THAT(bench.log(), ElementsAre("b"));
+}
+
+TEST(ProducerTest, ConditionalAppendTravelsAloneAndReportsTheMismatch) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  std::optional<Result<AppendAck>> first;
+  const auto expect = [&](std::uint64_t offset, const std::string& value) {
+    ASSERT_TRUE(
+        bench.producer
+            .append_expecting("app", ShardNumber(0), Offset(offset), {{.value = to_bytes(value)}},
+                              {.listener = nullptr,
+                               .tag = 0,
+                               .callback = [&](Result<AppendAck> ack) { first = std::move(ack); }},
+                              {.moment = bench.now, .wall = 0})
+            .has_value());
+  };
+  expect(1, "x");
+  bench.append("b");
+  bench.turn();
+  ASSERT_EQ(bench.sends.size(), 1U);
+  bench.serve();
+  ASSERT_EQ(bench.sends.size(), 1U);
+  bench.serve();
+  ASSERT_TRUE(first && *first);
+  EXPECT_EQ((*first)->offset, Offset(1));
+  expect(1, "y");
+  bench.serve();
+  bench.turn();
+  bench.serve();
+  ASSERT_TRUE(first && !*first);
+  EXPECT_EQ(first->error().code(), Errc::kOffsetMismatch);
+  EXPECT_THAT(bench.log(), ElementsAre("a", "x", "b"));
+  EXPECT_EQ(bench.identities, 1);
+}
+
+TEST(ProducerTest, ConditionalAppendDoesNotOvertakeWhatWaitsForTheFirstIdentity) {
+  Bench bench;
+  bench.append("a");
+  // The stream is known, a producer id is not.
+  wire::Request request;
+  request.mutable_resolve()->add_names("app");
+  bench.producer.on_stream(bench.cluster.handle(request, {})->response.resolve().streams(0),
+                           {.moment = bench.now, .wall = 1000});
+  const auto added = bench.producer.append_expecting(
+      "app", ShardNumber(0), Offset(1), {{.value = to_bytes("x")}},
+      {.listener = nullptr, .tag = 0, .callback = [](const auto&) {}},
+      {.moment = bench.now, .wall = 1000});
+  ASSERT_TRUE(added.has_value());
+  bench.append("b");
+  bench.turn();
+  while (!bench.sends.empty()) bench.serve();
+  EXPECT_THAT(bench.log(), ElementsAre("a", "x", "b"));
+  EXPECT_TRUE(bench.producer.idle());
+}
+
+TEST(ProducerTest, FullBufferRefuses) {
+  auto options = small_options();
+  options.buffer_bytes_max = 200;
+  Bench bench(options);
+  bench.append("a");
+  const std::vector<std::byte> value(100);
+  BorrowedRecord record;
+  record.value = value;
+  const auto second = bench.producer.append("app", record, {}, {.moment = 1, .wall = 1});
+  ASSERT_FALSE(second);
+  EXPECT_EQ(second.error().code(), Errc::kOverloaded);
+}
+
+TEST(ProducerTest, OnlyStreamsThatAreAppendedToTakeAPlace) {
+  Producer producer(small_options());
+  const Producer::Now now{.moment = 1, .wall = 1};
+  const auto append = [&](const std::string& name) {
+    return producer.append(name, {},
+                           {.listener = nullptr, .tag = 0, .callback = [](const auto&) {}}, now);
+  };
+  wire::StreamInfo created;
+  created.add_shards();
+  for (std::size_t i = 0; i < Producer::kStreamsMax; ++i) {
+    created.set_id(i + 1);
+    created.set_name("created " + std::to_string(i));
+    producer.on_stream_changed(created, now);
+    const std::string missing = "missing " + std::to_string(i);
+    ASSERT_TRUE(append(missing).has_value()) << i;
+    producer.on_stream_failed(missing, Error(Errc::kNotFound, "gone"));
+    ASSERT_EQ(producer.take_output().outcomes.size(), 1U);
+  }
+  EXPECT_TRUE(append("app").has_value());
+}
+
+TEST(ProducerTest, StopEndsEverything) {
+  Bench bench;
+  bench.append("a");
+  bench.turn();
+  for (const char* const value : {"b", "c"}) {
+    bench.append(value);
+    bench.turn();
+  }
+  bench.producer.stop();
+  bench.turn();
+  EXPECT_EQ(bench.code("a"), "unknown-outcome");
+  EXPECT_EQ(bench.code("c"), "cancelled");
+  EXPECT_TRUE(bench.producer.idle());
+}
+
+TEST(ProducerTest, StopTellsOutcomesInTheOrderOfAppends) {
+  Producer producer(small_options());
+  std::vector<int> told;
+  std::vector<int> asked;
+  for (int i = 0; i < 20; ++i) {
+    asked.push_back(i);
+    const auto added = producer.append(
+        "stream " + std::to_string(i), {},
+        {.listener = nullptr, .tag = 0, .callback = [&told, i](const auto&) { told.push_back(i); }},
+        {.moment = 1, .wall = 1});
+    ASSERT_TRUE(added.has_value());
+  }
+  producer.stop();
+  for (const AppendOutcome& outcome : producer.take_output().outcomes) {
+    outcome.waiters.deliver(outcome.first);
+  }
+  EXPECT_EQ(told, asked);
+}
+
+// The node is slow, so an attempt that starts shortly before the deadline gets no answer.
+TEST(Producer, AFullDiskIsReportedAlthoughTheLastAttemptWouldBeCutOff) {
+  Bench bench;
+  const Moment deadline = bench.now + small_options().settings.append_deadline;
+  bench.append("a");
+  for (bench.turn(); bench.outcomes.empty(); bench.turn()) {
+    if (!bench.sends.empty() && deadline - bench.now > 500 * kMillisecond)
+      bench.refuse(Errc::kNoSpace);
+    bench.now += 10 * kMillisecond;
+  }
+  EXPECT_EQ(bench.outcomes.at("a").error().code(), Errc::kNoSpace);
+}
+
+TEST(Producer, ARecordThatWaitedForAProducerIdNamesTheCause) {
+  Bench bench;
+  bench.append("a");
+  bench.producer.turn(bench.now);
+  ASSERT_TRUE(bench.producer.take_output().init_producer);
+  const Error full(Errc::kNoSpace, "the disk is full");
+  bench.producer.on_setup_retry(full);
+  EXPECT_TRUE(bench.producer.trouble().has_value());
+  bench.now += small_options().settings.append_deadline;
+  bench.turn();
+  EXPECT_EQ(bench.outcomes.at("a").error().code(), Errc::kNoSpace);
+}
+
+TEST(Producer, ALostSessionFailsTheAppendOnRequest) {
+  Producer::Options options = small_options();
+  options.settings.stop_at_lost_session = true;
+  Bench bench(options);
+  bench.append("a");
+  bench.turn();
+  bench.serve();
+  bench.append("b");
+  bench.turn();
+  bench.refuse(Errc::kOutOfSequence);
+  bench.turn();
+  EXPECT_EQ(bench.outcomes.at("b").error().code(), Errc::kOutOfSequence);
+}
+
+TEST(Producer, AnErrorMentionsTheDeadlineOnce) {
+  const Error inner = deadline_error("the deadline passed", Error(Errc::kNotLeader, "no leader"));
+  EXPECT_EQ(inner.message(),
+            "the deadline passed; the last attempt ended with not-leader: no leader");
+  EXPECT_EQ(deadline_error("the deadline passed", inner).message(), inner.message());
+}
+
+}  // namespace
+}  // namespace lignum::net

@@ -1,0 +1,147 @@
+// One shard of a tail, and cursors as text.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_groups.h"
+#include "net/client/tail/tail_shard.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+
+namespace lignum::net {
+namespace {
+
+using ::testing::HasSubstr;
+
+// The answer to a read from offset 0: `count` batches of one record, and how far time is closed.
+CallResult batches(std::uint32_t count, TimeUs closed) {
+  CallResult result;
+  wire::ReadReply& reply = *result.response.mutable_read();
+  for (std::uint32_t i = 0; i < count; ++i) {
+    wire::BatchInfo& info = *reply.add_batches();
+    info.set_base_offset(i);
+    info.set_record_count(1);
+    info.set_append_time_us(closed - count + 1 + i);
+    info.set_bytes(1);
+  }
+  reply.set_next_offset(count);
+  reply.set_watermark(count);
+  reply.set_closed_time_us(closed);
+  result.payload = Payload(std::vector<std::byte>(count));
+  return result;
+}
+
+constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)};
+
+TEST(TailShardTest, WhatAReadMeetsBehindUntilIsNoGap) {
+  TailShard::Settings settings;
+  settings.follow = true;
+  settings.until = 20;
+  for (const std::uint32_t count : {0U, 1U}) {
+    SCOPED_TRACE(count);
+    TailShard shard(settings, kShard, "app", 1, 1);
+    shard.begin({.offset = Offset(0)}, std::nullopt);
+    std::vector<TailRequest> requests;
+    shard.turn(1, requests);
+    shard.ask_close(19, 1, requests);
+    ASSERT_EQ(requests.size(), 2U);
+    // The one read ends the shard while the other is under way.
+    EXPECT_EQ(shard.on_reply(requests[1].token, batches(count, 30), 2), TailShard::Effect::kNone);
+    ASSERT_TRUE(shard.finished());
+    if (shard.head() != nullptr) {
+      shard.finish();
+    }
+    CallResult damaged;
+    damaged.error = Error(Errc::kCorrupt, "damaged");
+    damaged.response.mutable_failure()->set_readable_offset(7);
+    EXPECT_EQ(shard.on_reply(requests[0].token, damaged, 3), TailShard::Effect::kNone);
+    EXPECT_FALSE(shard.gap());
+    EXPECT_EQ(shard.resume_from().offset, Offset(0));
+  }
+}
+
+TEST(TailShardTest, ANodeThatLagsBehindTheEndIsAskedAgainAfterAPause) {
+  const TailShard::Settings settings{};
+  TailShard shard(settings, kShard, "app", 1, 1);
+  shard.begin({.offset = Offset(0)}, TailPlace{.offset = Offset(5)});
+  std::vector<TailRequest> requests;
+  shard.turn(1, requests);
+  ASSERT_EQ(requests.size(), 1U);
+  EXPECT_EQ(shard.on_reply(requests[0].token, batches(0, 1), 2), TailShard::Effect::kNone);
+  shard.turn(2, requests);
+  EXPECT_EQ(requests.size(), 1U);
+  const Moment again = shard.next_wakeup();
+  ASSERT_LT(again, kSecond);
+  shard.turn(again, requests);
+  EXPECT_EQ(requests.size(), 2U);
+}
+
+TEST(TailShardTest, APlaceAtTheEndHasTheTimeOfTheRecordBeforeTheEnd) {
+  const TailShard::Settings settings{};
+  const TailPlace end{.offset = Offset(2), .after = 18};
+  TailShard shard(settings, kShard, "app", 1, 1);
+  shard.begin({.offset = Offset(0)}, end);
+  std::vector<TailRequest> requests;
+  shard.turn(1, requests);
+  ASSERT_EQ(requests.size(), 1U);
+  // Appended at 17, 18, 19 and 20: two of them after the end was asked for.
+  EXPECT_EQ(shard.on_reply(requests[0].token, batches(4, 20), 2), TailShard::Effect::kNone);
+  for (const TimeUs after : {17, 18, 18, 18}) {
+    shard.pass(shard.take());
+    EXPECT_EQ(shard.place().after, after);
+  }
+  EXPECT_EQ(shard.place(), end);
+}
+
+TEST(TailGroupsTest, RangesCoverAllIdsAndKeepTheLargestGaps) {
+  using ::testing::ElementsAre;
+  EXPECT_THAT(covering_ranges({9, 1, 2, 50, 5}, 9), ElementsAre(1, 3, 5, 6, 9, 10, 50, 51));
+  EXPECT_THAT(covering_ranges({9, 1, 2, 50, 5}, 2), ElementsAre(1, 10, 50, 51));
+  EXPECT_THAT(covering_ranges({9, 1, 2, 50, 5}, 1), ElementsAre(1, 51));
+}
+
+TEST(TailCursorTest, TimeCursorSurvivesItsTextAndDamageIsRefused) {
+  const TimeCursor cursor{.time = 17,
+                          .groups = {{GroupId(2), 19}},
+                          .positions = {{kShard, {.offset = Offset(4), .after = 18}}}};
+  EXPECT_EQ(format_time_cursor(cursor), "t1:17,2=19/v2:1:0=4@18");
+  EXPECT_EQ(*parse_time_cursor("t1:17,2=19/v2:1:0=4@18"), cursor);
+  EXPECT_EQ(*parse_time_cursor("t1:0"), TimeCursor());
+  for (const char* const bad : {"t1:", "t1:x", "t1:-1", "t1:9223372036854775807", "t1:1,", "t1:1,2",
+                                "t1:1,2=3,2=4", "t1:1/", "t1:1/t1:1", "t1:1/v2:7"}) {
+    EXPECT_FALSE(parse_time_cursor(bad)) << bad;
+  }
+}
+
+TEST(TailCursorTest, TextAndBack) {
+  const TailPositions positions = {
+      {{.stream = StreamId(7), .shard = ShardNumber(0)}, {.offset = Offset(12), .after = 1700}},
+      {{.stream = StreamId(7), .shard = ShardNumber(1)}, {.offset = Offset(0)}},
+      {{.stream = StreamId(9), .shard = ShardNumber(3)}, {.offset = Offset(UINT64_MAX)}}};
+  const std::string text = format_cursor(positions);
+  EXPECT_EQ(text, "v2:7:0=12@1700,1=0;9:3=18446744073709551615");
+  EXPECT_EQ(*parse_cursor(text), positions);
+  // The place is told, in bytes from 0.
+  EXPECT_THAT(parse_cursor("v2:7:0=12,1=x").error().message(), HasSubstr("byte 10: '1=x'"));
+  EXPECT_THAT(parse_cursor("v2:7:0=12;9").error().message(), HasSubstr("byte 10: '9'"));
+  for (const char* const bad :
+       {"v2:", "v2:7", "v2:7:", "v2:7:0", "v2:7:0=", "v2:7:0=x", "v2::0=1", "v2:7:0=1,0=2",
+        "v2:7:0=1,", "v2:7:0=1;", "v2:7:0=1 ", "v1:7:0=1", "v2:7:-1=1", "v2:7:0=1@", "v2:7:0=1@x",
+        "v2:7:0@1=1", "v2:7:0=1@1@1"}) {
+    EXPECT_FALSE(parse_cursor(bad)) << bad;
+  }
+}
+
+}  // namespace
+}  // namespace lignum::net

@@ -1,0 +1,833 @@
+// The merged tail over the client core, against a model of the cluster, in virtual time.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <memory>
+#include <optional>
+#include <random>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_reader.h"
+#include "net/client/tail/tail_shard.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+#include "tests/net/client/tail_fixture.h"
+#include "tests/net/client_simulation.h"
+
+namespace lignum::net {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+using tail_world::batch_of;
+using tail_world::offsets_of;
+using tail_world::reads;
+using tail_world::TailTest;
+using tail_world::TailWorld;
+using tail_world::Width;
+
+INSTANTIATE_TEST_SUITE_P(Widths, TailTest, ::testing::Values(Width::kNarrow, Width::kWide),
+                         [](const auto& width) {
+                           return width.param == Width::kNarrow ? "Narrow" : "Wide";
+                         });
+
+TailOptions from(TailStart::Kind kind) {
+  TailOptions options;
+  options.streams = {"app", "web"};
+  options.start.kind = kind;
+  return options;
+}
+
+TailOptions last(std::uint64_t count) {
+  TailOptions options = from(TailStart::Kind::kLast);
+  options.start.count = count;
+  return options;
+}
+
+template <class T>
+std::vector<T> tail_of(const std::vector<T>& all, std::size_t count) {
+  return {all.end() - static_cast<std::ptrdiff_t>(std::min(count, all.size())), all.end()};
+}
+
+int seeds() {
+  const char* const proof = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe)
+  return proof != nullptr && std::string_view(proof) == "full" ? 3000 : 60;
+}
+
+SimFaults bad_network(int seed) {
+  return {.lose_connection = seed % 2 == 0 ? 30 : 0,
+          .refuse = seed % 3 == 0 ? 50 : 0,
+          .repeat_answer = 30,
+          .refuse_connect = 100,
+          .delay_max = seed % 5 == 0 ? 200 * kMillisecond : 3 * kMillisecond};
+}
+
+TEST_P(TailTest, EverythingInOneOrderWhateverTheTimings) {
+  for (int seed = 1; seed <= seeds(); ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    world.fill(120, 99);
+    TailOptions options = from(TailStart::Kind::kEarliest);
+    options.buffer_bytes_max = seed % 4 == 0 ? 1 : 1 << 20;
+    EXPECT_EQ(world.read_all(options), world.expected());
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+TEST_P(TailTest, FollowsLiveAppendsInOneOrder) {
+  for (int seed = 1; seed <= seeds(); ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    world.fill(30, static_cast<std::uint64_t>(seed));
+    auto random = std::make_shared<std::mt19937_64>(static_cast<std::uint64_t>(seed));
+    for (int i = 0; i < 80; ++i) {
+      world.world.at(1 + static_cast<Moment>((*random)() % 2'000'000),
+                     [&world, i, random] { world.append_random(100 + i, *random); });
+    }
+    TailOptions options = from(TailStart::Kind::kEarliest);
+    options.follow = true;
+    world.open(options);
+    world.read(SIZE_MAX, 20 * kSecond);
+    EXPECT_EQ(world.lines, world.expected());
+    EXPECT_FALSE(world.error) << world.error->describe();
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+TEST_P(TailTest, CursorGoesOnWhereItStopped) {
+  for (int seed = 1; seed <= seeds() / 3; ++seed) {
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    world.fill(60, 5);
+    std::vector<std::string> seen;
+    std::string cursor;
+    for (std::size_t piece = 1; seen.size() < world.expected().size(); piece += 3) {
+      TailOptions options =
+          from(cursor.empty() ? TailStart::Kind::kEarliest : TailStart::Kind::kCursor);
+      options.start.cursor = cursor;
+      world.open(options);
+      world.read(piece);
+      ASSERT_FALSE(world.error) << world.error->describe();
+      ASSERT_FALSE(world.lines.empty());
+      seen.insert(seen.end(), world.lines.begin(), world.lines.end());
+      cursor = world.tail->cursor();
+    }
+    EXPECT_EQ(seen, world.expected());
+  }
+}
+
+TEST_P(TailTest, LastRecordsOfTheMergedOrderAfterTheFilter) {
+  for (int seed = 1; seed <= seeds() / 3; ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    world.fill(100, static_cast<std::uint64_t>(seed));
+    const std::uint32_t errors = level_range_mask(Level::kError, Level::kFatal);
+    for (const std::uint64_t count : {0UL, 1UL, 7UL, 40UL, 100'000UL}) {
+      EXPECT_EQ(world.read_all(last(count)), tail_of(world.expected(), count)) << count;
+      TailOptions filtered = last(count);
+      filtered.level_mask = errors;
+      EXPECT_EQ(world.read_all(filtered), tail_of(world.expected(errors), count)) << count;
+    }
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+TEST_P(TailTest, LevelFilterKeepsTheOrder) {
+  TailWorld world(3);
+  world.fill(100, 3);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.level_mask = level_bit(Level::kInfo) | level_bit(std::nullopt);
+  EXPECT_EQ(world.read_all(options), world.expected(options.level_mask));
+}
+
+TEST_P(TailTest, TimesCutTheMergedOrder) {
+  TailWorld world(3);
+  for (int i = 0; i < 10; ++i) {
+    world.world.cluster.set_wall(1'000'000'000 + i * 1000);
+    world.append(i % 2 == 0 ? world.app : world.web, static_cast<std::uint32_t>(i % 2),
+                 std::to_string(i));
+  }
+  TailOptions options = from(TailStart::Kind::kTime);
+  options.start.time = 1'000'003'000;
+  options.until = 1'000'007'000;
+  EXPECT_THAT(world.read_all(options), ElementsAre("3", "4", "5", "6"));
+  // The cursor of a tail that ended at `until` goes on there.
+  TailOptions rest = from(TailStart::Kind::kCursor);
+  rest.start.cursor = world.tail->cursor();
+  EXPECT_THAT(world.read_all(rest), ElementsAre("7", "8", "9"));
+}
+
+TEST_P(TailTest, TheCursorOfTheLastBeforeATimeGoesOnThereInEveryShard) {
+  TailWorld world(3);
+  for (int i = 0; i < 10; ++i) {
+    world.world.cluster.set_wall(1'000'000'000 + i * 1000);
+    world.append(i % 2 == 0 ? world.app : world.web, static_cast<std::uint32_t>(i % 2),
+                 std::to_string(i));
+  }
+  TailOptions options = last(1);
+  options.until = 1'000'007'000;
+  EXPECT_THAT(world.read_all(options), ElementsAre("6"));
+  TailOptions rest = from(TailStart::Kind::kCursor);
+  rest.start.cursor = world.tail->cursor();
+  EXPECT_THAT(world.read_all(rest), ElementsAre("7", "8", "9"));
+}
+
+TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
+  TailWorld world(3);
+  world.append(world.app, 0, "a");
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.follow = true;
+  options.until = 1'000'000'000 + 5 * kSecond;
+  EXPECT_THAT(world.read_all(options), ElementsAre("a"));
+}
+
+TEST_P(TailTest, NotFollowingEndsAtTheWatermarksSeenFirst) {
+  TailWorld world(3);
+  world.append(world.app, 0, "a");
+  world.open(from(TailStart::Kind::kEarliest));
+  for (int i = 0; i < 1000; ++i) {
+    world.world.at(20'000 + i * 100, [&world] { world.append(world.app, 1, "late"); });
+  }
+  world.read();
+  EXPECT_TRUE(world.ended);
+  EXPECT_THAT(world.lines, ElementsAre("a"));
+}
+
+// A new leader may not know yet all that was acknowledged.
+TEST_P(TailTest, WhereItEndsIsConfirmedByTheLeaders) {
+  TailWorld world(3);
+  world.append(world.app, 0, "a");
+  int confirmed = 0;
+  int unconfirmed = 0;
+  world.world.swallows = [&](const wire::Request& request) {
+    if (request.has_offsets() || request.bulk().has_offsets()) {
+      (offsets_of(request).linearizable() ? confirmed : unconfirmed) +=
+          std::max(1, request.bulk().shards_size());
+    }
+    return false;
+  };
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  EXPECT_THAT(world.read_all(options), ElementsAre("a"));
+  EXPECT_EQ(confirmed, 5);
+  EXPECT_EQ(unconfirmed, 0);
+  // What can still be read of a group that has halted is read.
+  world.halted = true;
+  EXPECT_THAT(world.read_all(options), ElementsAre("a"));
+  EXPECT_EQ(unconfirmed, 5);
+  options.follow = true;
+  world.open(options);
+  world.read(1);
+  EXPECT_THAT(world.lines, ElementsAre("a"));
+  EXPECT_EQ(confirmed, 5);
+  EXPECT_EQ(unconfirmed, 10);
+}
+
+TEST_P(TailTest, LatestShowsOnlyWhatComes) {
+  TailWorld world(3);
+  world.append(world.app, 0, "old");
+  TailOptions options = from(TailStart::Kind::kLatest);
+  options.follow = true;
+  world.open(options);
+  world.world.at(kSecond, [&world] { world.append(world.app, 0, "new"); });
+  world.read(1, 5 * kSecond);
+  EXPECT_THAT(world.lines, ElementsAre("new"));
+}
+
+TEST_P(TailTest, IdleGroupsAreAskedToCloseTheTime) {
+  TailWorld world(3);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.follow = true;
+  world.open(options);
+  world.world.at(kSecond, [&world] { world.append(world.app, 0, "only"); });
+  const Moment start = world.world.now();
+  world.read(1, 5 * kSecond);
+  EXPECT_THAT(world.lines, ElementsAre("only"));
+  EXPECT_LT(world.world.now() - start, 2 * kSecond);
+}
+
+TEST_P(TailTest, TrimmedOffsetsAreAnErrorOrAGapButNeverSilent) {
+  TailWorld world(3);
+  for (int i = 0; i < 6; ++i) {
+    world.append(world.app, 1, std::to_string(i));
+  }
+  TailOptions options = from(TailStart::Kind::kOffset);
+  options.streams = {"app"};
+  options.shard = ShardNumber(1);
+  options.start.offset = Offset(2);
+  world.world.cluster.trim(world.app, 1, Offset(4));
+  world.open(options);
+  world.read();
+  ASSERT_TRUE(world.error);
+  EXPECT_EQ(world.error->code(), Errc::kTrimmed);
+  EXPECT_THAT(world.error->message(), HasSubstr("2 to 3"));
+  options.skip_gaps = true;
+  EXPECT_THAT(world.read_all(options), ElementsAre("4", "5"));
+  ASSERT_EQ(world.gaps.size(), 1U);
+  EXPECT_EQ(world.gaps.front().from, Offset(2));
+  EXPECT_EQ(world.gaps.front().to, Offset(4));
+}
+
+TEST_P(TailTest, WhatANodeCannotReadIsAnErrorOrAGapButNeverSilent) {
+  TailWorld world(3);
+  for (int i = 0; i < 6; ++i) {
+    world.append(world.app, 1, std::to_string(i));
+  }
+  world.world.cluster.shard(world.app, 1).damaged_from = Offset(2);
+  world.world.cluster.shard(world.app, 1).damaged_to = Offset(4);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  world.open(options);
+  world.read();
+  ASSERT_TRUE(world.error);
+  EXPECT_EQ(world.error->code(), Errc::kCorrupt);
+  // What lies before it came.
+  EXPECT_THAT(world.lines, ElementsAre("0", "1"));
+  EXPECT_THAT(world.error->message(), HasSubstr("app/1 at offset 2: file: byte 7"));
+  EXPECT_THAT(world.error->message(), HasSubstr("offset 4 and what follows is served"));
+  options.skip_gaps = true;
+  EXPECT_THAT(world.read_all(options), ElementsAre("0", "1", "4", "5"));
+  ASSERT_EQ(world.gaps.size(), 1U);
+  EXPECT_EQ(world.gaps.front().reason, Errc::kCorrupt);
+  EXPECT_EQ(world.gaps.front().from, Offset(2));
+  EXPECT_EQ(world.gaps.front().to, Offset(4));
+}
+
+TEST_P(TailTest, UnreadableRecordsAreReportedIfTheyMayBeAmongTheLast) {
+  TailWorld world(3);
+  for (int i = 0; i < 6; ++i) {
+    world.append(world.app, i == 3 ? 2 : 1, std::to_string(i));
+  }
+  const auto gaps_in_last = [&world](std::uint64_t count) {
+    TailOptions options = from(TailStart::Kind::kLast);
+    options.start.count = count;
+    options.skip_gaps = true;
+    world.gaps.clear();
+    world.read_all(options);
+    return world.gaps.size();
+  };
+  world.world.cluster.shard(world.app, 1).damaged_to = Offset(1);
+  // The clock stands still, so the only record of shard 2 is among the first of the merged order.
+  EXPECT_EQ(gaps_in_last(4), 0U);
+  EXPECT_EQ(gaps_in_last(6), 1U);
+  // No readable record of this shard is among the last.
+  world.world.cluster.shard(world.app, 2).damaged_to = Offset(1);
+  EXPECT_EQ(gaps_in_last(3), 1U);
+}
+
+TEST_P(TailTest, HoleThatTheNodeDoesNotOwnUpToIsAnErrorNotSilence) {
+  TailWorld world(3);
+  for (int i = 0; i < 6; ++i) {
+    world.append(world.app, 1, std::to_string(i));
+  }
+  auto& batches = world.world.cluster.shard(world.app, 1).batches;
+  batches.erase(batches.begin() + 2);
+  world.open(from(TailStart::Kind::kEarliest));
+  world.read();
+  ASSERT_TRUE(world.error);
+  EXPECT_EQ(world.error->code(), Errc::kProtocol);
+  EXPECT_THAT(world.error->message(), HasSubstr("left out"));
+}
+
+TEST_P(TailTest, DeletedStreamEndsTheTail) {
+  TailWorld world(3);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.follow = true;
+  world.open(options);
+  world.world.at(kSecond, [&world] {
+    world.world.cluster.remove("web");
+    world.world.cluster_changed();
+  });
+  world.read(SIZE_MAX, 60 * kSecond);
+  ASSERT_TRUE(world.error);
+  EXPECT_EQ(world.error->code(), Errc::kNotFound);
+  EXPECT_THAT(world.error->message(), HasSubstr("'web' was deleted"));
+}
+
+TEST_P(TailTest, SkipsADeletedStreamAtEveryStage) {
+  for (int step = 0; step < 60; ++step) {
+    SCOPED_TRACE(step);
+    TailWorld world(static_cast<std::uint64_t>(step), bad_network(step));
+    world.fill(40, 1);
+    const std::vector<std::string> all = world.expected();
+    const std::vector<std::string> kept = world.expected(0xFFFFFFFFU, {{world.app, 3}});
+    TailOptions options = step % 2 == 0 ? from(TailStart::Kind::kEarliest) : last(1000);
+    options.skip_deleted = true;
+    world.world.at(Moment{step} * step * 50, [&world] {
+      world.world.cluster.remove("web");
+      world.world.cluster_changed();
+    });
+    std::vector<std::string> lines = world.read_all(options);
+    EXPECT_THAT(lines, testing::IsSubsetOf(all));
+    std::erase_if(lines,
+                  [&](const std::string& line) { return std::ranges::count(kept, line) == 0; });
+    EXPECT_EQ(lines, kept);
+  }
+}
+
+TEST_P(TailTest, IsEmptyIfAllStreamsWereDeletedAndSkipped) {
+  TailWorld world(3);
+  for (TailOptions options : {from(TailStart::Kind::kEarliest), last(5)}) {
+    options.streams = {"deleted"};
+    options.skip_deleted = true;
+    EXPECT_THAT(world.read_all(options), IsEmpty());
+  }
+}
+
+// Batches that fill a read each, so that a tail with little memory needs many round trips.
+void fill_large(TailWorld& world, int count) {
+  for (int i = 0; i < count; ++i) {
+    world.append(world.app, 0, std::string(40'000, 'x') + std::to_string(i));
+  }
+}
+
+TailOptions thrifty(TailStart::Kind kind) {
+  TailOptions options = from(kind);
+  options.streams = {"app"};
+  options.buffer_bytes_max = 1;
+  return options;
+}
+
+TEST_P(TailTest, WithAnEndItFailsWhereANodeFallsSilent) {
+  for (int seed = 1; seed <= seeds(); ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    world.request_timeout = 2 * kSecond;
+    fill_large(world, 40);
+    world.open(seed % 2 == 0 ? thrifty(TailStart::Kind::kEarliest) : last(1000));
+    if (seed % 2 == 0) {
+      world.read(3);
+    }
+    ASSERT_FALSE(world.error || world.ended);
+    const Moment fell_silent = world.world.now();
+    world.world.swallows = reads;
+    world.read(SIZE_MAX, 100 * kSecond);
+    ASSERT_TRUE(world.error);
+    EXPECT_EQ(world.error->code(), Errc::kTimeout);
+    EXPECT_THAT(world.error->message(), HasSubstr("nothing arrived of "));
+    EXPECT_LT(world.world.now() - fell_silent, 6 * kSecond);
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+// The deadline is for nothing at all: what arrives in time puts it off.
+TEST_P(TailTest, WithAnEndItReadsAsLongAsSomethingArrives) {
+  TailWorld world(7, {.delay_max = 400 * kMillisecond});
+  world.request_timeout = kSecond;
+  fill_large(world, 60);
+  const Moment begun = world.world.now();
+  world.open(thrifty(TailStart::Kind::kEarliest));
+  world.read();
+  EXPECT_TRUE(world.ended) << (world.error ? world.error->describe() : "no end");
+  EXPECT_EQ(world.lines.size(), 60U);
+  EXPECT_GT(world.world.now() - begun, 5 * kSecond);
+}
+
+TEST_P(TailTest, WithoutAnEndItWaitsForEver) {
+  TailWorld world(8);
+  world.request_timeout = 2 * kSecond;
+  world.append(world.app, 0, "one");
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.follow = true;
+  world.open(options);
+  world.read(1);
+  world.world.swallows = reads;
+  world.world.run([] { return false; }, world.world.now() + 60 * kSecond);
+  EXPECT_FALSE(world.error) << world.error->describe();
+  world.world.swallows = [](const wire::Request&) { return false; };
+  world.append(world.app, 0, "two");
+  world.read(2);
+  EXPECT_THAT(world.lines, ElementsAre("one", "two"));
+}
+
+// Where the reader takes no records the tail asks for none: that is not the node's silence.
+TEST_P(TailTest, AReaderMayPauseForLongerThanTheDeadline) {
+  TailWorld world(9);
+  world.request_timeout = 2 * kSecond;
+  fill_large(world, 40);
+  world.open(thrifty(TailStart::Kind::kEarliest));
+  world.read(5);
+  world.world.run([] { return false; }, world.world.now() + 60 * kSecond);
+  world.read();
+  EXPECT_TRUE(world.ended) << (world.error ? world.error->describe() : "no end");
+  EXPECT_EQ(world.lines.size(), 40U);
+}
+
+// So many names that they fit neither into one request nor into one answer.
+TEST_P(TailTest, NamesAreLookedUpInAsManyRequestsAsItTakes) {
+  TailWorld world(3);
+  std::vector<std::string> names;
+  std::vector<std::string> values;
+  for (int i = 0; i < 700; ++i) {
+    names.push_back(std::string(245, 'x') + std::to_string(100 + i));
+    const StreamId stream = world.world.cluster.create(names.back(), 1, 3);
+    values.push_back(std::to_string(i));
+    world.world.cluster.set_wall(1'000'000'000 + i * 1000);
+    world.append(stream, 0, values.back());
+  }
+  ASSERT_GT(names.size() * names.front().size(), 2 * TailReader::kNamesBytesMax);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.streams = names;
+  for (const int page : {1, 7, 100'000}) {
+    world.world.cluster.set_page(page);
+    EXPECT_EQ(world.read_all(options), values) << page << " streams an answer";
+  }
+  options.streams.push_back("nothing");
+  world.open(options);
+  world.read();
+  ASSERT_TRUE(world.error);
+  EXPECT_THAT(world.error->message(), HasSubstr("'nothing' does not exist"));
+
+  options.streams.pop_back();
+  options.follow = true;
+  world.open(options);
+  world.world.at(world.world.now() + kSecond, [&] {
+    world.world.cluster.remove(names.back());
+    world.world.cluster_changed();
+  });
+  world.read(SIZE_MAX, 60 * kSecond);
+  ASSERT_TRUE(world.error);
+  EXPECT_THAT(world.error->message(), HasSubstr(names.back() + "' was deleted"));
+}
+
+TEST_P(TailTest, WrongQuestionsAreRefused) {
+  TailWorld world(3);
+  const auto code = [&](const TailOptions& options) {
+    world.open(options);
+    world.read();
+    return world.error ? world.error->code() : Errc::kInternal;
+  };
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.streams = {};
+  EXPECT_EQ(code(options), Errc::kInvalidArgument);
+  options.streams = {"nothing"};
+  EXPECT_EQ(code(options), Errc::kNotFound);
+  options.streams = {"app", "app"};
+  EXPECT_EQ(code(options), Errc::kInvalidArgument);
+  options.streams = {"app"};
+  options.shard = ShardNumber(9);
+  EXPECT_EQ(code(options), Errc::kNotFound);
+  options.shard = ShardNumber(0);
+  options.start.kind = TailStart::Kind::kOffset;
+  options.start.offset = Offset(1);
+  EXPECT_EQ(code(options), Errc::kOffsetOutOfRange);
+  options.start.kind = TailStart::Kind::kCursor;
+  options.start.cursor = "v2:77:0=0";
+  EXPECT_EQ(code(options), Errc::kNotFound);
+  options.start.cursor = "nonsense";
+  EXPECT_EQ(code(options), Errc::kInvalidArgument);
+  options.start.cursor = "v1:nonsense";
+  EXPECT_EQ(code(options), Errc::kUnsupported);
+  options.level_mask = 0;
+  EXPECT_EQ(code(options), Errc::kInvalidArgument);
+}
+
+// ---- Many shards.
+
+// Returns the error of a tail over "missing" and "app", if only "app" exists and has `shards`
+// shards. The missing stream ends a tail within the limit before it allocates its shards.
+Error error_with_shards(std::uint32_t shards, const std::optional<CountBy>& count) {
+  TailReader::Options options;
+  options.tail.streams = {"missing", "app"};
+  options.tail.start.kind = TailStart::Kind::kEarliest;
+  options.tail.count = count;
+  TailReader tail(std::move(options));
+  tail.turn(kSecond);
+  CallResult result;
+  wire::StreamInfo& stream = *result.response.mutable_resolve()->add_streams();
+  stream.set_id(1);
+  stream.set_name("app");
+  for (std::uint32_t shard = 0; shard < shards; ++shard) stream.add_shards()->set_shard(shard);
+  for (const TailRequest& request : tail.take_requests()) {
+    tail.on_reply(request.token, result, kSecond);
+  }
+  const auto item = tail.next();
+  return item ? Error(Errc::kInternal, "the tail has not failed") : item.error();
+}
+
+TEST(TailLimits, AReadOrCountOfMoreThanAMillionShardsIsRefused) {
+  EXPECT_EQ(error_with_shards(1'000'000, std::nullopt).code(), Errc::kNotFound);
+  for (const auto& count : {std::optional<CountBy>(), std::optional(CountBy())}) {
+    const Error error = error_with_shards(1'000'001, count);
+    EXPECT_EQ(error.code(), Errc::kTooLarge);
+    EXPECT_THAT(error.message(), HasSubstr("at most 1000000 shards; use a narrower pattern"));
+  }
+}
+
+// Adds `count` streams of two shards, and returns the names of all streams.
+std::vector<std::string> add_streams(TailWorld& world, int count) {
+  std::vector<std::string> names = {"app", "web"};
+  for (int i = 0; i < count; ++i) {
+    names.push_back("quiet-" + std::to_string(i));
+    world.world.cluster.create(names.back(), 2, 3);
+  }
+  return names;
+}
+
+TEST_P(TailTest, QuietShardsOfAWideTailCostNoRequests) {
+  if (GetParam() == Width::kNarrow) return;
+  TailWorld world(3);
+  TailOptions options = from(TailStart::Kind::kLatest);
+  options.streams = add_streams(world, 2500);
+  options.follow = true;
+  world.open(options);
+  world.read(1, 2 * kSecond);
+  int requests = 0;
+  int shards = 0;
+  world.world.swallows = [&](const wire::Request& request) {
+    ++requests;
+    shards += request.bulk().shards_size();
+    return false;
+  };
+  world.append(world.app, 0, "only");
+  world.read(2, kSecond);
+  EXPECT_THAT(world.lines, ElementsAre("only"));
+  // A fetch, a new poll, and a close for each other group.
+  EXPECT_EQ(requests, 4);
+  EXPECT_EQ(shards, 1);
+}
+
+TEST_P(TailTest, ShardsThatMoveAndWatchesThatResetLoseNoRecord) {
+  for (int seed = 1; seed <= seeds(); ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    std::mt19937_64 random(static_cast<std::uint64_t>(seed));
+    for (int i = 0; i < 120; ++i) {
+      world.world.at(1 + static_cast<Moment>(random() % 3'000'000), [&world, &random, i] {
+        if (i % 20 == 0) world.world.cluster.reset_watches();
+        if (i % 6 == 0) {
+          world.world.cluster.move(world.app, static_cast<std::uint32_t>(random() % 3),
+                                   GroupId(static_cast<std::uint32_t>(1 + random() % 4)));
+        }
+        world.append_random(i, random);
+      });
+    }
+    TailOptions options = from(TailStart::Kind::kEarliest);
+    options.follow = true;
+    options.buffer_bytes_max = seed % 4 == 0 ? 1 : 1 << 20;
+    world.open(options);
+    world.read(SIZE_MAX, 30 * kSecond);
+    EXPECT_EQ(world.lines, world.expected());
+    ASSERT_FALSE(world.error) << world.error->describe();
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+// The shards' records lie one after the other in time, so the merge needs one shard at a time.
+TEST_P(TailTest, AWideTailDoesNotHoldABatchOfEveryShard) {
+  if (GetParam() == Width::kNarrow) return;
+  TailWorld world(3);
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.streams.clear();
+  for (int i = 0; i < 200; ++i) {
+    options.streams.push_back("large-" + std::to_string(i));
+    world.world.cluster.set_wall(1'000'000'000 + i);
+    world.append(world.world.cluster.create(options.streams.back(), 1, 3), 0,
+                 std::string(40'000, 'x') + std::to_string(i));
+  }
+  options.buffer_bytes_max = 200'000;
+  int fetches = 0;
+  world.world.swallows = [&](const wire::Request& request) {
+    fetches += reads(request) ? 1 : 0;
+    return false;
+  };
+  world.open(options);
+  world.read(1);
+  world.world.run([] { return false; }, world.world.now() + 5 * kSecond);
+  // A fetch returns two batches.
+  EXPECT_LE(fetches, 8);
+  world.read();
+  ASSERT_EQ(world.lines.size(), 200U);
+  EXPECT_TRUE(world.lines.back().ends_with("x199"));
+}
+
+TEST_P(TailTest, TheLastRecordsAreLookedForOnlyInShardsThatMayHaveThem) {
+  TailWorld world(3);
+  TailOptions options = last(3);
+  options.streams = add_streams(world, 100);
+  for (std::uint64_t i = 0; i < 100; ++i) {
+    world.world.cluster.set_wall(900'000'000 + static_cast<TimeUs>(i) * 100'000);
+    world.append(StreamId(3 + i), 0, std::to_string(i));
+  }
+  int asked = 0;
+  world.world.swallows = [&](const wire::Request& request) {
+    if (offsets_of(request).has_at_us()) asked += std::max(1, request.bulk().shards_size());
+    return false;
+  };
+  EXPECT_THAT(world.read_all(options), ElementsAre("97", "98", "99"));
+  EXPECT_LE(asked, 6);
+}
+
+TEST_P(TailTest, ATimeCursorContinuesWhereTheTailStopped) {
+  for (int seed = 1; seed <= seeds(); ++seed) {
+    SCOPED_TRACE(seed);
+    TailWorld world(static_cast<std::uint64_t>(seed), bad_network(seed));
+    std::mt19937_64 random(static_cast<std::uint64_t>(seed));
+    // Without a clock that moves, the groups have equal append times.
+    for (int i = 0; i < 30; ++i) world.append_random(i, random);
+    std::vector<std::string> seen;
+    TailOptions options = from(TailStart::Kind::kEarliest);
+    options.follow = seed % 2 == 0;
+    for (int round = 0; seen.size() < world.expected().size(); ++round) {
+      world.open(options);
+      world.read(1 + random() % 7);
+      ASSERT_FALSE(world.error) << world.error->describe();
+      ASSERT_FALSE(world.lines.empty());
+      seen.insert(seen.end(), world.lines.begin(), world.lines.end());
+      options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+      ASSERT_TRUE(is_time_cursor(options.start.cursor));
+      if (round < 20) world.append_random(100 + round, random);
+    }
+    EXPECT_EQ(seen, world.expected());
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
+// One group's clock is behind, so its next record is older than the last one of another group.
+TEST_P(TailTest, ATimeCursorAtTheEndMissesNoRecordOfAGroupThatIsBehind) {
+  for (const TailStart& start : {TailStart{.kind = TailStart::Kind::kEarliest}, last(1).start,
+                                 TailStart{.kind = TailStart::Kind::kLatest}}) {
+    TailWorld world(3);
+    world.append(world.app, 0, "old");
+    TailOptions options = from(start.kind);
+    options.start = start;
+    world.read_all(options);
+    options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+    world.world.cluster.set_wall(5);
+    world.append(world.app, 1, "behind");
+    EXPECT_THAT(world.read_all(options), ElementsAre("behind")) << options.start.cursor;
+  }
+}
+
+// A tail of a pattern notices a new stream up to a second late, and goes on meanwhile.
+TEST_P(TailTest, ATimeCursorReadsANewerStreamFromItsBeginning) {
+  TailWorld world(3);
+  const StreamId late = world.world.cluster.create("late", 2, 3);
+  for (std::uint32_t i = 0; i < 4; ++i) world.append(late, i % 2, std::to_string(i));
+  const std::vector<std::string> wanted = world.expected(0xFFFFFFFFU, {{late, 2}});
+  world.world.cluster.set_wall(1'000'000'100);
+  for (std::uint32_t i = 0; i < 3; ++i) world.append(world.app, i, "seen");
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  world.read_all(options);
+  options.streams.emplace_back("late");
+  std::vector<std::string> seen;
+  while (!world.lines.empty() && seen.size() < 10) {
+    options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+    world.open(options);
+    world.read(1);
+    seen.insert(seen.end(), world.lines.begin(), world.lines.end());
+  }
+  EXPECT_EQ(seen, wanted);
+}
+
+TEST_P(TailTest, ATimeCursorReportsRecordsThatWereTrimmedAfterIt) {
+  TailWorld world(3);
+  world.append(world.app, 0, "seen");
+  world.append(world.app, 1, "seen");
+  TailOptions options = from(TailStart::Kind::kEarliest);
+  options.skip_gaps = true;
+  world.read_all(options);
+  options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->short_cursor()};
+  world.append(world.app, 0, "lost");
+  world.append(world.app, 0, "kept");
+  world.world.cluster.trim(world.app, 0, Offset(2));
+  world.world.cluster.trim(world.app, 1, Offset(1));
+  EXPECT_THAT(world.read_all(options), ElementsAre("kept"));
+  ASSERT_EQ(world.gaps.size(), 1U);
+  EXPECT_EQ(world.gaps.front().shard, ShardNumber(0));
+  EXPECT_EQ(world.gaps.front().to, Offset(2));
+}
+
+// ---- The log is put back to an earlier copy while readers live on.
+
+// Drops the last batches of a shard.
+void roll_back(TailWorld& world, StreamId stream, std::uint32_t number, std::size_t keep) {
+  ModelCluster::Shard& shard = world.world.cluster.shard(stream, number);
+  shard.batches.resize(keep);
+  shard.next =
+      shard.batches.empty() ? Offset(0) : shard.batches.back().base + shard.batches.back().count;
+  world.world.cluster.reset_watches();
+  world.world.cluster_changed();
+}
+
+// One shard of batches with three records each, "0.0", "0.1" ...
+void fill_threes(TailWorld& world, const std::string& name, int count) {
+  for (int i = 0; i < count; ++i) {
+    const std::string text = name + std::to_string(i) + ".";
+    world.world.cluster.append(
+        world.app, 0,
+        batch_of({{text + "0", std::nullopt}, {text + "1", Level::kError}, {text + "2", {}}}));
+    world.world.cluster_changed();
+  }
+}
+
+// Wherever the cursor was taken, also in the middle of a batch: it goes on in its own history, and
+// is refused in another one, whatever that one's length is.
+TEST_P(TailTest, ACursorIsRefusedInAnotherHistoryForEver) {
+  for (std::size_t taken = 1; taken <= 12; ++taken) {
+    for (const std::uint32_t mask : {0xFFFFFFFFU, level_bit(Level::kError)}) {
+      TailWorld world(taken + 1);
+      fill_threes(world, "a", 4);
+      TailOptions options = from(TailStart::Kind::kEarliest);
+      options.streams = {"app"};
+      options.level_mask = mask;
+      world.open(options);
+      world.read(mask == 0xFFFFFFFFU ? taken : (taken + 2) / 3);
+      options.start = {.kind = TailStart::Kind::kCursor, .cursor = world.tail->cursor()};
+      SCOPED_TRACE(options.start.cursor);
+      const Offset place = parse_cursor(options.start.cursor)->begin()->second.offset;
+      world.read_all(options);
+
+      // The first batch is the same in both histories.
+      roll_back(world, world.app, 0, 1);
+      for (int length = 1; length < 7; ++length) {
+        world.open(options);
+        world.read();
+        if (place <= Offset(3)) {
+          EXPECT_TRUE(world.ended) << length;
+        } else {
+          ASSERT_TRUE(world.error) << length;
+          EXPECT_EQ(world.error->code(), Errc::kOtherHistory) << length;
+        }
+        fill_threes(world, "b", 1);
+      }
+    }
+  }
+}
+
+// It asks for what comes next, and must not take records of the new history for that.
+TEST_P(TailTest, ATailThatLivesOnIsRefusedToo) {
+  for (const int grown : {0, 1, 3, 8}) {
+    SCOPED_TRACE(grown);
+    TailWorld world(5);
+    fill_threes(world, "a", 4);
+    TailOptions options = from(TailStart::Kind::kEarliest);
+    options.streams = {"app"};
+    options.follow = true;
+    world.open(options);
+    world.read(12);
+    ASSERT_EQ(world.lines.size(), 12U);
+    roll_back(world, world.app, 0, 1);
+    fill_threes(world, "b", grown);
+    world.read(SIZE_MAX, 60 * kSecond);
+    ASSERT_TRUE(world.error);
+    EXPECT_EQ(world.error->code(), Errc::kOtherHistory);
+    EXPECT_EQ(world.lines.size(), 12U);
+  }
+}
+
+}  // namespace
+}  // namespace lignum::net

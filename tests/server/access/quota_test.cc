@@ -1,0 +1,168 @@
+// Rates of users, and the lines about who did what.
+
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/types.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/wire/login.h"
+#include "server/access/caller.h"
+#include "server/access/rate_limits.h"
+#include "server/process/access_log.h"
+#include "server/process/logging.h"
+
+namespace lignum::server {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::EndsWith;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using Flow = RateLimits::Flow;
+
+constexpr std::int64_t kSecond = 1'000'000;
+
+TEST(RateLimits, HoldAUserToItsRateOverAnyTime) {
+  RateLimits limits;
+  std::uint64_t passed = 0;
+  constexpr std::uint64_t kRate = 1000;
+  for (std::int64_t now = 0; now < 100 * kSecond; now += kSecond / 50) {
+    if (limits.admit("ada", Flow::kWrite, kRate, 200, now) == 0) passed += 200;
+  }
+  // And what a full bucket had at the start.
+  EXPECT_GE(passed, 100 * kRate);
+  EXPECT_LE(passed, 101 * kRate + 200);
+}
+
+TEST(RateLimits, ALargeBatchPassesAndTheNextOnesWait) {
+  RateLimits limits;
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 3500, 0), 0);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 0), 2'500'000);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 2'000'000), 500'000);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 1000, 1, 2'500'000), 0);
+}
+
+TEST(RateLimits, DelayedRequestsAreCountedAndRefusedOnesAreNot) {
+  RateLimits limits;
+  const auto admit = [&] { return limits.admit("ada", Flow::kWrite, 1000, 2000, 0, 4 * kSecond); };
+  EXPECT_EQ(admit(), 0);
+  EXPECT_EQ(admit(), 1 * kSecond);
+  EXPECT_EQ(admit(), 3 * kSecond);
+  EXPECT_EQ(admit(), 5 * kSecond);
+  EXPECT_EQ(admit(), 5 * kSecond);
+}
+
+TEST(RateLimits, UsersAndDirectionsDoNotShare) {
+  RateLimits limits;
+  limits.charge("ada", Flow::kRead, 10, 1000, 0);
+  EXPECT_GT(limits.admit("ada", Flow::kRead, 10, 0, 0), 0);
+  EXPECT_EQ(limits.admit("ada", Flow::kWrite, 10, 1, 0), 0);
+  EXPECT_EQ(limits.admit("bob", Flow::kRead, 10, 0, 0), 0);
+  EXPECT_EQ(limits.admit("ada", Flow::kRead, 0, 0, 0), 0) << "the limit was taken away";
+}
+
+class AccessLogTest : public ::testing::Test {
+ protected:
+  ~AccessLogTest() override {
+    for (const int end : ends_) ::close(end);
+  }
+
+  // Without the time and the level.
+  std::vector<std::string> lines() {
+    std::string text;
+    std::array<char, 65536> buffer{};
+    for (ssize_t count = 0; (count = ::read(ends_[0], buffer.data(), buffer.size())) > 0;) {
+      text.append(buffer.data(), static_cast<std::size_t>(count));
+    }
+    std::vector<std::string> lines;
+    std::istringstream in(text);
+    for (std::string line; std::getline(in, line);)
+      lines.push_back(line.substr(line.find("access")));
+    return lines;
+  }
+
+  static Caller ada(int port = 1) {
+    return {.address = fmt::format("10.0.0.7:{}", port),
+            .name = "logctl",
+            .login = std::make_shared<const net::Login>(net::Login{.user = "ada"})};
+  }
+
+  static std::array<int, 2> make_pipe() {
+    std::array<int, 2> ends{};
+    EXPECT_EQ(::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK), 0);
+    return ends;
+  }
+
+  std::array<int, 2> ends_ = make_pipe();
+  Logging logging_{{.fd = ends_[1]}};
+  AccessLog log_{logging_, [](const net::Login& login) {
+                   return AccessLog::Holder{.user = login.user, .key = 2};
+                 }};
+};
+
+TEST_F(AccessLogTest, SaysWhoDidWhat) {
+  log_.note_at(0, ada(51234), {.action = "delete stream", .name = "app"});
+  log_.note_at(0, {.address = "10.0.0.8:1"},
+               {.action = "read", .name = "a\nb", .failure = "log in first", .refused = true});
+  EXPECT_THAT(lines(), ElementsAre("access user=ada key=2 from=10.0.0.7:51234 client=logctl "
+                                   "action=\"delete stream\" name=app outcome=done",
+                                   "access user=nobody from=10.0.0.8:1 action=read name=\"a\\nb\" "
+                                   "outcome=refused reason=\"log in first\""));
+}
+
+TEST_F(AccessLogTest, EveryChangeIsLogged) {
+  ASSERT_TRUE(logging_.set_level("error"));
+  for (int i = 0; i < 30; ++i) log_.note_at(i, ada(), {.action = "delete stream", .name = "app"});
+  EXPECT_EQ(lines().size(), 30U);
+}
+
+TEST_F(AccessLogTest, LongValuesDoNotPushTheOutcomeOutOfTheLine) {
+  const std::string odd(100'000, '\x01');
+  log_.note_at(0, {.address = "a:1", .name = odd, .acts_for_others = true, .acts_for = odd},
+               {.action = "read", .name = odd, .failure = odd, .refused = true});
+  EXPECT_THAT(lines(),
+              ElementsAre(::testing::AllOf(HasSubstr("outcome=refused"), EndsWith("...\""))));
+}
+
+TEST_F(AccessLogTest, AnonymousFailuresAreLimitedAndDoNotHideThoseOfUsers) {
+  for (int i = 0; i < 1000; ++i) {
+    log_.note_at(0, {.address = "a:1"},
+                 {.action = "add user", .name = std::to_string(i), .failure = "no leader"});
+  }
+  EXPECT_EQ(lines().size(), AccessLog::kAnonymousLinesMax);
+  log_.note_at(0, ada(), {.action = "read", .failure = "no right", .refused = true});
+  EXPECT_THAT(lines(), ElementsAre(HasSubstr("user=ada")));
+}
+
+TEST_F(AccessLogTest, EqualLinesAppearOnceAMinuteWithTheirNumber) {
+  for (int i = 0; i < 1000; ++i) log_.note_at(i, ada(i), {.action = "login", .changes = false});
+  EXPECT_THAT(lines(), ElementsAre(EndsWith("action=login outcome=done")));
+  log_.note_at(AccessLog::kMinuteUs, ada(), {.action = "login", .changes = false});
+  EXPECT_THAT(lines(), ElementsAre(EndsWith("outcome=done count=999"), EndsWith("outcome=done")));
+}
+
+TEST_F(AccessLogTest, StrangersCannotFillTheDisk) {
+  for (int i = 0; i < 10'000; ++i) {
+    log_.note_at(0, {.address = fmt::format("10.0.{}.{}:1", i / 250, i % 250)},
+                 {.action = "login", .failure = "wrong", .refused = true});
+  }
+  EXPECT_EQ(lines().size(), AccessLog::kAnonymousLinesMax);
+  log_.note_at(0, ada(), {.action = "remove user", .name = "bob"});
+  EXPECT_THAT(lines(), ElementsAre(HasSubstr("remove user")));
+  log_.note_at(AccessLog::kMinuteUs, ada(), {.action = "login", .changes = false});
+  EXPECT_THAT(lines(), ElementsAre(HasSubstr("9900 other lines"), HasSubstr("user=ada")));
+  EXPECT_THAT(lines(), IsEmpty());
+}
+
+}  // namespace
+}  // namespace lignum::server

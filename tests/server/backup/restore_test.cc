@@ -1,0 +1,473 @@
+// Restoring a backup: what comes back, what begins anew, and a restore that is killed.
+
+#include "server/backup/restore.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <stdlib.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include "jepsen/sim/env/sim_disk.h"
+#include "jepsen/sim/workload/backup_workload.h"
+#include "net/client/backup/backup_job.h"
+#include "net/client/backup/cluster_reader.h"
+#include "net/client/backup/repository.h"
+#include "net/client/call.h"
+#include "net/client/client.h"
+#include "net/proto/backup.pb.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/app/app.h"
+#include "server/backup/restore_command.h"
+#include "server/group/host/group_files.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/process/credentials.h"
+#include "server/settings/command_line.h"
+#include "server/settings/options.h"
+#include "storage/format/record_batch.h"
+#include "storage/node/identity_file.h"
+#include "storage/object/directory_store.h"
+#include "storage/text/units.h"
+#include "tests/server/batches.h"
+#include "tests/server/cluster_fixture.h"
+#include "tests/server/kafka/memory_broker.h"
+#include "tests/server/kafka/test_client.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::testing {
+namespace {
+
+using ::testing::HasSubstr;
+
+constexpr std::uint32_t kGroups = 2;
+constexpr std::uint32_t kShards = 4;
+const SegmentStoreOptions kSegments{.segment_bytes_min = 64 << 10, .segment_bytes_max = 256 << 10};
+
+net::CallResult ask(SimCluster& cluster, const wire::Request& request,
+                    const std::vector<std::byte>& payload = {}) {
+  net::CallResult result{
+      .error = Error(Errc::kTimeout, "no leader"), .response = {}, .payload = {}};
+  for (int i = 0; i < 200; ++i, cluster.advance(50'000)) {
+    const auto answer = cluster.call(0, request, payload);
+    if (!answer) continue;
+    result.error = net::failure_of(answer->response);
+    if (result.error && result.error->may_retry()) continue;
+    std::vector<std::byte> all;
+    for (const Payload& piece : answer->payload) {
+      all.insert(all.end(), piece.bytes().begin(), piece.bytes().end());
+    }
+    return {
+        .error = result.error, .response = answer->response, .payload = Payload(std::move(all))};
+  }
+  return result;
+}
+
+net::ClusterReader reader_of(SimCluster& cluster) {
+  return net::ClusterReader(
+      [&cluster](const wire::Request& request) { return ask(cluster, request); });
+}
+
+// A cluster of one node, its backup, and the nodes that are made from it.
+class RestoreTest : public ClusterTest {
+ protected:
+  RestoreTest() : ClusterTest(1) {}
+
+  void SetUp() override {
+    cluster.cell(0).groups = kGroups;
+    ASSERT_TRUE(cluster.start_all());
+    stream = make_stream("app");
+    for (std::uint32_t i = 0; i < 12; ++i) ASSERT_EQ(append(cluster, i % 3, 1 + i), std::nullopt);
+  }
+  std::uint64_t make_stream(const std::string& name, std::int64_t retention_ms = -1) {
+    auto create = create_request(name);
+    if (retention_ms > 0) create.mutable_create_stream()->set_retention_ms(retention_ms);
+    create.mutable_create_stream()->set_shards(kShards);
+    const auto created = ask(cluster, create);
+    EXPECT_TRUE(created.response.has_create_stream());
+    return created.response.create_stream().stream().id();
+  }
+  std::optional<Errc> append(SimCluster& to, std::uint32_t shard, std::uint32_t records,
+                             std::optional<ProducerStamp> producer = std::nullopt) {
+    const auto result =
+        ask(to, append_request(stream, shard), make_batch(records, producer, "some text "));
+    return result.error ? std::optional(result.error->code()) : std::nullopt;
+  }
+  static ProducerStamp new_producer(SimCluster& from) {
+    wire::Request init;
+    init.mutable_init_producer();
+    const auto result = ask(from, init);
+    EXPECT_TRUE(result.response.has_init_producer());
+    return {.id = ProducerId(result.response.init_producer().producer_id()),
+            .epoch = 0,
+            .base_sequence = 0};
+  }
+  void trim(std::uint64_t before) {
+    wire::Request request;
+    request.mutable_trim()->set_stream(stream);
+    request.mutable_trim()->set_before_offset(before);
+    ASSERT_TRUE(ask(cluster, request).response.has_trim());
+  }
+
+  void back_up() {
+    net::ClusterReader reader = reader_of(cluster);
+    const auto outcome = net::make_backup(reader, store, {.bundle_bytes = 1 << 10});
+    ASSERT_TRUE(outcome) << outcome.error().message();
+    ASSERT_TRUE(outcome->complete());
+    backup = outcome->backup;
+  }
+  Result<RestoreOutcome> restore(jepsen::SimDisk& disk) {
+    net::BackupFolder folder(store, net::BackupFolder::clusters(store)->front());
+    storage::ClusterId id;
+    id.bytes[0] = std::byte{9};
+    const auto root = disk.root();
+    return restore_backup(
+        *root, folder, backup,
+        {.cluster = id, .incarnation = NodeIncarnation(77), .segments = kSegments});
+  }
+  // Returns a new cluster that begins with this disk.
+  std::unique_ptr<SimCluster> serve(std::shared_ptr<jepsen::SimDisk> disk,
+                                    std::int64_t later_us = 1'000'000) {
+    auto restored = std::make_unique<SimCluster>(1, kSegments);
+    restored->cell(0).disk = std::move(disk);
+    restored->cell(0).groups = kGroups;
+    // It is later than the backup.
+    restored->advance(cluster.now() + later_us);
+    EXPECT_TRUE(restored->start(0)) << restored->node(0).error;
+    return restored;
+  }
+  // All batches up to the moment of the backup, with everything that is said of them.
+  std::vector<Entry> batches_of(SimCluster& from, GroupId group) {
+    std::vector<Entry> all;
+    net::ClusterReader reader = reader_of(from);
+    for (TimeUs after = 0; after < backup.moment_us();) {
+      auto page = reader.batches(group, after, backup.moment_us());
+      EXPECT_TRUE(page) << page.error().message();
+      if (!page) return all;
+      for (Entry& batch : page->batches) all.push_back(std::move(batch));
+      after = page->next_after;
+    }
+    return all;
+  }
+  static std::vector<std::string> shards_of(SimCluster& from, GroupId group) {
+    std::vector<std::string> shards;
+    const auto state = reader_of(from).state(group);
+    EXPECT_TRUE(state) << state.error().message();
+    for (const schema::ShardEnd& shard : state->state.shards()) {
+      // One that nobody has written to is opened by the first append.
+      if (shard.next() > 0) shards.push_back(shard.SerializeAsString());
+    }
+    return shards;
+  }
+  void expect_same(SimCluster& restored) {
+    std::size_t batches = 0;
+    for (std::uint32_t number = 1; number <= kGroups; ++number) {
+      const GroupId group(number);
+      const auto before = batches_of(cluster, group);
+      const auto after = batches_of(restored, group);
+      batches += before.size();
+      ASSERT_EQ(after.size(), before.size()) << "group " << number;
+      for (std::size_t i = 0; i < before.size(); ++i) {
+        EXPECT_EQ(after[i].header, before[i].header) << "group " << number << " batch " << i;
+        EXPECT_TRUE(std::ranges::equal(after[i].payload.bytes(), before[i].payload.bytes()));
+      }
+      // Offsets, times and chains.
+      EXPECT_EQ(shards_of(restored, group), shards_of(cluster, group)) << "group " << number;
+    }
+    EXPECT_GT(batches, 0U);
+  }
+
+  jepsen::MemoryStore store;
+  schema::BackupRecord backup;
+};
+
+TEST_F(RestoreTest, EveryRecordIsAsBefore) {
+  trim(5);
+  back_up();
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  const auto outcome = restore(*disk);
+  ASSERT_TRUE(outcome) << outcome.error().message();
+  EXPECT_EQ(outcome->records, backup.records());
+  EXPECT_EQ(outcome->streams, 1U);
+  const auto restored = serve(disk);
+  expect_same(*restored);
+  // Its own image and log are as good.
+  ASSERT_EQ(append(*restored, 0, 1), std::nullopt);
+  ASSERT_TRUE(restored->stop(0));
+  ASSERT_TRUE(restored->start(0)) << restored->node(0).error;
+  EXPECT_EQ(append(*restored, 0, 1), std::nullopt);
+}
+
+TEST_F(RestoreTest, NoIdIsGivenOutTwice) {
+  ProducerStamp old = new_producer(cluster);
+  ASSERT_EQ(append(cluster, 0, 1, old), std::nullopt);
+  back_up();
+  const ProducerStamp later = new_producer(cluster);
+  const std::uint64_t other = make_stream("later");
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  ASSERT_TRUE(restore(*disk));
+  const auto restored = serve(disk);
+  // Those that live on are told so: what they sent since the backup is not here.
+  old.base_sequence = 1;
+  EXPECT_EQ(append(*restored, 0, 1, old), Errc::kUnknownProducer);
+  EXPECT_EQ(append(*restored, 3, 1, old), Errc::kUnknownProducer) << "an empty shard";
+  const ProducerStamp fresh = new_producer(*restored);
+  EXPECT_GT(fresh.id.value(), later.id.value() + (std::int64_t{1} << 40));
+  EXPECT_EQ(append(*restored, 0, 1, fresh), std::nullopt);
+  EXPECT_EQ(append(*restored, 3, 1, fresh), std::nullopt);
+  const auto created = ask(*restored, create_request("new"));
+  EXPECT_GT(created.response.create_stream().stream().id(), other + (std::uint64_t{1} << 40));
+}
+
+TEST_F(RestoreTest, ConsumerGroupsKeepTheirOffsetsAndLoseTheirMembers) {
+  using kafka::Code;
+  const auto call = [](SimCluster& to, const auto& request) {
+    kafka::MemoryBroker broker(to.node(0), [&to](std::int64_t us) { to.advance(us); });
+    return kafka::MemoryClient(broker).call(request);
+  };
+  ASSERT_EQ(call(cluster, kafka::FindCoordinator{.group = kafka::kGroup}).error, Code::kNone);
+  const auto member = call(cluster, kafka::join_of());
+  ASSERT_EQ(call(cluster, kafka::sync_of(member)).error, Code::kNone);
+  ASSERT_EQ(first_of(call(cluster, kafka::commit_of(5, member))).error, Code::kNone);
+  back_up();
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  ASSERT_TRUE(restore(*disk));
+  // The seven days begin again, as the retention of records does.
+  const auto restored = serve(disk, std::int64_t{30} * 24 * 3'600'000'000);
+  // Long enough for idle consumer groups to be looked for.
+  restored->advance(130'000'000);
+  EXPECT_EQ(call(*restored, kafka::heartbeat_of(member)).error, Code::kUnknownMemberId);
+  EXPECT_EQ(first_of(call(*restored, kafka::committed_offset())).offset, 5);
+  EXPECT_EQ(first_of(call(*restored, kafka::commit_of(6))).error, Code::kNone);
+}
+
+TEST_F(RestoreTest, MayBeKilledAtAnyWrite) {
+  back_up();
+  jepsen::SimDisk whole;
+  ASSERT_TRUE(restore(whole));
+  const std::uint64_t operations = whole.operations();
+  ASSERT_GT(operations, 50U);
+  int refused = 0;
+  for (std::uint64_t at = 1; at <= operations; ++at) {
+    SCOPED_TRACE(whole.calls().at(at - 1).describe());
+    jepsen::SimDisk dying;
+    dying.crash_at(at);
+    ASSERT_FALSE(restore(dying) && at < operations);
+    std::shared_ptr<jepsen::SimDisk> disk = dying.crash(at, {});
+    SimCluster starts(1, kSegments);
+    starts.cell(0).disk = disk->clone();
+    if (!starts.start(0)) {
+      EXPECT_THAT(starts.node(0).error, HasSubstr("logd restore"));
+      ++refused;
+      ASSERT_TRUE(restore(*disk));
+    } else if (disk->files().empty()) {
+      // It had not begun.
+      ASSERT_TRUE(restore(*disk));
+    }
+    expect_same(*serve(disk));
+    if (HasFailure()) return;
+  }
+  EXPECT_GT(refused, 50);
+}
+
+TEST_F(RestoreTest, ReplacesNothing) {
+  back_up();
+  jepsen::SimDisk disk;
+  ASSERT_TRUE(restore(disk));
+  const auto again = restore(disk);
+  ASSERT_FALSE(again);
+  EXPECT_EQ(again.error().code(), Errc::kAlreadyExists);
+  EXPECT_THAT(again.error().message(), HasSubstr("not empty"));
+}
+
+// Whatever `logctl backup verify` finds, a restore finds too.
+TEST_F(RestoreTest, DamageIsRefused) {
+  back_up();
+  const auto sound = store.objects;
+  int damaged = 0;
+  for (const auto& [name, bytes] : sound) {
+    if (!name.contains("/data/")) continue;
+    ++damaged;
+    const auto is_refused = [this] {
+      jepsen::SimDisk disk;
+      const auto restored = restore(disk);
+      return !restored && net::is_damage(restored.error());
+    };
+    for (const std::size_t at : {std::size_t{0}, bytes.size() / 2, bytes.size() - 1}) {
+      store.objects[name][at] ^= std::byte{1};
+      EXPECT_TRUE(is_refused()) << name << " byte " << at;
+      store.objects[name] = bytes;
+    }
+    store.objects[name].push_back(std::byte{0});
+    EXPECT_TRUE(is_refused()) << name;
+    store.objects.erase(name);
+    EXPECT_TRUE(is_refused()) << name;
+    store.objects[name] = bytes;
+  }
+  EXPECT_GT(damaged, 4);
+  jepsen::SimDisk disk;
+  EXPECT_TRUE(restore(disk));
+}
+
+// The wall clock proves how old the backup is, which must not count.
+TEST_F(RestoreTest, RecordsLiveForOneMorePeriod) {
+  constexpr std::int64_t kMinute = 60'000'000;
+  stream = make_stream("short", 20 * kMinute / 1000);
+  ASSERT_EQ(append(cluster, 0, 5), std::nullopt);
+  back_up();
+  cluster.advance(5 * kMinute);
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  ASSERT_TRUE(restore(*disk));
+  const auto restored = serve(disk, 600 * kMinute);
+  const auto start = [&] {
+    return ask(*restored, read_request(stream, 0, 5)).response.read().start_offset();
+  };
+  restored->advance(15 * kMinute);
+  EXPECT_EQ(start(), 0U);
+  restored->advance(30 * kMinute);
+  EXPECT_EQ(start(), 5U);
+}
+
+// A place that a reader has kept since: it must not read on in other records.
+TEST_F(RestoreTest, PlacesBeyondTheBackupAreRefused) {
+  const auto last = [this](std::uint64_t from) {
+    auto read = read_request(stream, 0, from);
+    return ask(cluster, read).response.read();
+  };
+  const wire::ReadReply within = last(0);
+  back_up();
+  ASSERT_EQ(append(cluster, 0, 1), std::nullopt);
+  const wire::ReadReply beyond = last(0);
+  auto disk = std::make_shared<jepsen::SimDisk>();
+  ASSERT_TRUE(restore(*disk));
+  const auto restored = serve(disk);
+  ASSERT_EQ(append(*restored, 0, 2), std::nullopt);
+  const auto read_on = [&](const wire::ReadReply& place) {
+    auto read = read_request(stream, 0, place.next_offset());
+    read.mutable_read()->set_after_us(place.next_after_us());
+    const auto result = ask(*restored, read);
+    return result.error ? std::optional(result.error->code()) : std::nullopt;
+  };
+  EXPECT_EQ(read_on(within), std::nullopt);
+  EXPECT_EQ(read_on(beyond), Errc::kOtherHistory);
+}
+
+// `logd restore` on real directories, and logd goes on with what it made.
+class RestoreCommand : public RestoreTest {
+ protected:
+  RestoreCommand() {
+    std::string pattern =
+        (std::filesystem::temp_directory_path() / "lignum-restore-XXXXXX").string();
+    directory = ::mkdtemp(pattern.data());
+    std::filesystem::create_directory(directory + "/backups");
+  }
+  ~RestoreCommand() override { std::filesystem::remove_all(directory); }
+
+  void SetUp() override {
+    RestoreTest::SetUp();
+    storage::DirectoryStore backups(directory + "/backups");
+    for (int i = 0; i < 2; ++i) {
+      net::ClusterReader reader = reader_of(cluster);
+      const auto outcome = net::make_backup(reader, backups, {});
+      ASSERT_TRUE(outcome);
+      moments.push_back(outcome->backup.moment_us());
+      records.push_back(outcome->backup.records());
+      cluster.advance(5'000'000);
+      ASSERT_EQ(append(cluster, 0, 1), std::nullopt);
+    }
+  }
+  // Empty if it succeeds; `out` is what it printed.
+  std::optional<Error> run(RestoreRequest request, const std::string& token_file = {}) {
+    out.clear();
+    request.url = directory + "/backups";
+    std::uint64_t number = 1;
+    const auto done =
+        run_restore(request, {.data = directory + "/data",
+                              .token_file = token_file,
+                              .now = {.wall_us = moments.back()},
+                              .make_number = [&] { return ++number; },
+                              .make_token = [] { return std::string(64, 'b'); },
+                              .print = [this](const std::string& text) { out += text; },
+                              .remark = [](const std::string&) {}});
+    return done ? std::nullopt : std::optional<Error>(done.error());
+  }
+
+  std::string directory;
+  std::vector<TimeUs> moments;
+  std::vector<std::uint64_t> records;
+  std::string out;
+};
+
+TEST_F(RestoreCommand, LogdStartsFromIt) {
+  ASSERT_EQ(run({.dry_run = true}), std::nullopt);
+  EXPECT_THAT(out, HasSubstr("nothing was changed"));
+  EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
+  const auto failed = run({});
+  ASSERT_EQ(failed, std::nullopt) << failed->message();
+  EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[1])));
+
+  Settings settings;
+  settings.options.listen = "127.0.0.1:0";
+  settings.options.http = "off";
+  settings.options.data = directory + "/data";
+  settings.options.log_level = "error";
+  App app(settings);
+  const auto started = app.start();
+  ASSERT_TRUE(started) << started.error().message();
+  EXPECT_EQ(*read_token(directory + "/data/token"), std::string(64, 'b'));
+  const auto client = Client::connect({.endpoints = {"127.0.0.1:" + std::to_string(app.port())}});
+  ASSERT_TRUE(client) << client.error().message();
+  const auto ack = (*client)->append_wait("app", {.value = to_bytes("after")});
+  EXPECT_TRUE(ack) << ack.error().message();
+  EXPECT_TRUE(app.stop());
+  EXPECT_EQ(run({}).value().code(), Errc::kAlreadyExists);
+}
+
+TEST_F(RestoreCommand, TakesTheBackupThatIsAskedFor) {
+  // As somebody would copy it from the list, without the fraction.
+  const std::string between = rfc3339(moments[0] - moments[0] % 1'000'000, Zone::kUtc);
+  ASSERT_EQ(run({.at = between}), std::nullopt);
+  EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[0])));
+  std::filesystem::remove_all(directory + "/data");
+  EXPECT_EQ(run({.at = rfc3339(moments[0] - 1'000'000, Zone::kUtc)}).value().code(),
+            Errc::kNotFound);
+  EXPECT_EQ(run({.cluster = std::string(32, '1')}).value().code(), Errc::kNotFound);
+  EXPECT_EQ(run({.old_cluster_is_gone = true}).value().code(), Errc::kInvalidArgument);
+  const std::string file = directory + "/token";
+  std::ofstream(file) << std::string(64, 'c');
+  EXPECT_THAT(run({.old_cluster_is_gone = true}, file).value().message(),
+              HasSubstr("does not have the token"));
+  EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
+}
+
+TEST_F(RestoreCommand, LogdRefusesHalfOfIt) {
+  std::filesystem::create_directory(directory + "/data");
+  std::ofstream(directory + "/data/restoring") << "";
+  Settings settings;
+  settings.options.listen = "127.0.0.1:0";
+  settings.options.data = directory + "/data";
+  settings.options.log_level = "error";
+  const auto started = App(settings).start();
+  ASSERT_FALSE(started);
+  EXPECT_THAT(started.error().message(), HasSubstr("logd restore"));
+  EXPECT_EQ(run({}), std::nullopt);
+  EXPECT_TRUE(App(settings).start());
+}
+
+}  // namespace
+}  // namespace lignum::server::testing

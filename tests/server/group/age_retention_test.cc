@@ -1,0 +1,318 @@
+// Retention by age under wrong clocks: one node, restarts, and leaders of several.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <memory>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/types.h"
+#include "server/base/env.h"
+#include "server/replica/clocks.h"
+#include "server/service/call.h"
+#include "storage/node/state_store.h"
+#include "tests/server/batches.h"
+#include "tests/server/cluster_fixture.h"
+#include "tests/server/memory_node.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::append_request;
+using testing::ClusterTest;
+using ::testing::Contains;
+using testing::create_request;
+using ::testing::HasSubstr;
+using testing::make_batch;
+using testing::NodeTest;
+
+constexpr std::int64_t kSecond = 1'000'000;
+constexpr std::int64_t kMinute = 60 * kSecond;
+constexpr std::int64_t kHour = 60 * kMinute;
+constexpr std::int64_t kDay = 24 * kHour;
+constexpr std::int64_t kYear = 365 * kDay;
+
+wire::Request offsets_request(std::uint64_t stream) {
+  wire::Request request;
+  request.mutable_offsets()->set_stream(stream);
+  request.mutable_offsets()->set_shard(0);
+  return request;
+}
+
+wire::Request kept_for(std::int64_t age_us) {
+  wire::Request request = create_request("app");
+  request.mutable_create_stream()->set_shards(1);
+  request.mutable_create_stream()->set_retention_ms(age_us / 1000);
+  return request;
+}
+
+class NodeAge : public NodeTest {
+ protected:
+  void serve(std::int64_t kept_us) {
+    start();
+    const auto made = node->call(kept_for(kept_us));
+    ASSERT_TRUE(made && made->response.has_create_stream());
+    stream = made->response.create_stream().stream().id();
+  }
+  void append_one() { ASSERT_TRUE(append(stream, 0, 1)->response.has_append()); }
+  std::uint64_t deleted() {
+    return node->call(offsets_request(stream))->response.offsets().start_offset();
+  }
+  void pass(std::int64_t time_us) { node->world.advance(time_us); }
+  void set_clock(std::int64_t by_us) { node->world.now.wall_us += by_us; }
+  // The process is killed; nobody counts for `time_us`, and the wall clock is set by `clock_us`.
+  void restart_after(std::int64_t time_us, std::int64_t clock_us = 0) {
+    cell.wall_us = node->world.now.wall_us + time_us + clock_us;
+    restart_after_kill();
+  }
+
+  std::uint64_t stream = 0;
+};
+
+TEST_F(NodeAge, RecordsGoWhenTheyAreOldEnoughAndTheLogSaysWhy) {
+  serve(kDay);
+  append_one();
+  pass(kHour);
+  append_one();
+  pass(22 * kHour);
+  EXPECT_EQ(deleted(), 0U);
+  pass(kHour + 2 * kMinute);
+  EXPECT_EQ(deleted(), 1U);
+  EXPECT_THAT(node->world.reports,
+              Contains(HasSubstr("deleted offsets 0 to 0 of app/0 so far: they were "
+                                 "kept for as long as asked for")));
+  pass(kHour);
+  EXPECT_EQ(deleted(), 2U);
+}
+
+TEST_F(NodeAge, AShortTimeIsKeptToTheSecond) {
+  serve(5 * kSecond);
+  for (int i = 0; i < 20; ++i) {
+    append_one();
+    pass(kSecond);
+  }
+  EXPECT_GE(deleted(), 12U);
+  EXPECT_LE(deleted(), 15U);
+  pass(8 * kSecond);
+  EXPECT_EQ(deleted(), 20U);
+}
+
+TEST_F(NodeAge, AClockThatIsWrongForLessThanAnHourDeletesNothing) {
+  serve(7 * kDay);
+  append_one();
+  pass(2 * kHour);
+  for (const std::int64_t distance : {2 * kSecond, kHour, 30 * kDay, 10 * kYear}) {
+    for (const std::int64_t lasts : {2 * kSecond, 10 * kMinute, 59 * kMinute}) {
+      for (const std::int64_t by : {distance, -distance}) {
+        set_clock(by);
+        pass(lasts / 2);
+        append_one();
+        pass(lasts / 2);
+        EXPECT_EQ(deleted(), 0U);
+        set_clock(-by);
+        pass(kMinute);
+        EXPECT_EQ(deleted(), 0U);
+      }
+    }
+  }
+}
+
+// No battery: the clock is right only once the network is there.
+TEST_F(NodeAge, SettingTheClockMakesNoRecordOlder) {
+  cell.wall_us -= kYear / 2;
+  serve(7 * kDay);
+  append_one();
+  pass(5 * kHour);
+  set_clock(kYear / 2);
+  pass(10 * kMinute);
+  // Those who set a clock like to start the machine again.
+  restart_after(kMinute);
+  pass(5 * kHour);
+  EXPECT_EQ(deleted(), 0U);
+  pass(7 * kDay);
+  EXPECT_EQ(deleted(), 1U);
+}
+
+TEST_F(NodeAge, AStartWithAClockThatIsAheadDeletesNothing) {
+  serve(7 * kDay);
+  append_one();
+  pass(2 * kHour);
+  restart_after(kMinute, 30 * kDay);
+  for (int i = 0; i < 5; ++i) {
+    append_one();
+    pass(50 * kMinute);
+    EXPECT_EQ(deleted(), 0U);
+    restart_after(kMinute);
+  }
+  set_clock(-30 * kDay);
+  pass(5 * kHour);
+  EXPECT_EQ(deleted(), 0U);
+}
+
+TEST_F(NodeAge, ALongDowntimeCountsAfterAnHour) {
+  serve(7 * kDay);
+  append_one();
+  pass(2 * kHour);
+  restart_after(8 * kDay);
+  append_one();
+  pass(59 * kMinute);
+  EXPECT_EQ(deleted(), 0U);
+  pass(3 * kMinute);
+  EXPECT_EQ(deleted(), 1U) << "what came after the downtime stays";
+  pass(6 * kDay);
+  EXPECT_EQ(deleted(), 1U);
+  pass(kDay);
+  EXPECT_EQ(deleted(), 2U);
+}
+
+TEST_F(NodeAge, RecordsBetweenRestartsAreAsYoungAsTheyCanBe) {
+  serve(7 * kDay);
+  append_one();
+  pass(2 * kHour);
+  restart_after(8 * kDay);
+  for (int i = 0; i < 4; ++i) {
+    append_one();
+    pass(20 * kMinute);
+    restart_after(kMinute);
+    EXPECT_EQ(deleted(), 0U);
+  }
+  pass(2 * kHour);
+  EXPECT_EQ(deleted(), 1U);
+}
+
+TEST_F(NodeAge, RecordsOfAWrongClockGoInTimeAndHoldUpNoOthers) {
+  for (const std::int64_t by : {kHour, 10 * kYear}) {
+    for (const std::int64_t signed_by : {by, -by}) {
+      cell.disk = std::make_shared<jepsen::SimDisk>();
+      cell.store = std::make_shared<storage::MemoryStateStore>();
+      cell.wall_us = 1'700'000'000'000'000;
+      serve(kDay);
+      append_one();
+      set_clock(signed_by);
+      pass(10 * kMinute);
+      append_one();
+      set_clock(-signed_by);
+      pass(2 * kHour);
+      append_one();
+      pass(21 * kHour);
+      EXPECT_EQ(deleted(), 0U) << signed_by;
+      pass(kHour + 12 * kMinute);
+      EXPECT_EQ(deleted(), 2U) << signed_by;
+      pass(2 * kHour);
+      EXPECT_EQ(deleted(), 3U) << signed_by;
+    }
+  }
+}
+
+TEST(ConfirmedClock, ALeaderThatHasLostItsCountMakesItsFollowersForgetTheirs) {
+  const auto at = [](std::int64_t us) { return Now{.monotonic_us = us}; };
+  ConfirmedClock clock(ConfirmedClock::kProofUs, at(0));
+  clock.follow(Term(1), 5000, at(0));
+  clock.follow(Term(2), std::nullopt, at(100));
+  EXPECT_FALSE(clock.unbroken());
+  EXPECT_EQ(clock.at(at(100)), 0);
+  clock.follow(Term(2), 3000, at(200));
+  // A message of that leader that was on its way for longer.
+  clock.follow(Term(2), std::nullopt, at(300));
+  EXPECT_TRUE(clock.unbroken());
+  EXPECT_EQ(clock.at(at(300)), 3100);
+}
+
+TEST_F(NodeAge, AnIdleNodeWritesNothing) {
+  serve(7 * kDay);
+  append_one();
+  pass(3 * kHour);
+  const std::size_t entries = disks.at(group_of(stream, 0))->entries.size();
+  pass(10 * kHour);
+  EXPECT_EQ(disks.at(group_of(stream, 0))->entries.size(), entries);
+}
+
+// The proof takes ten seconds here.
+class ClusterAge : public ClusterTest {
+ protected:
+  ClusterAge() {
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).clock_proof_us = 10 * kSecond;
+  }
+  void begin(std::int64_t kept_us) {
+    const auto made = cluster.make_stream(kept_for(kept_us), testing::kData);
+    ASSERT_TRUE(made.has_value());
+    stream = *made;
+    ASSERT_TRUE(append(1));
+  }
+  std::uint64_t deleted() {
+    return cluster.call(*cluster.leader(testing::kData), offsets_request(stream))
+        ->response.offsets()
+        .start_offset();
+  }
+  // Makes node `i` lead.
+  bool lead(std::size_t i) {
+    return cluster.wait([&] {
+      const auto leader = cluster.leader(testing::kData);
+      if (leader == i) return true;
+      if (leader) static_cast<void>(leading_replica().transfer_leadership(cluster.cell(i).self));
+      return false;
+    });
+  }
+};
+
+TEST_F(ClusterAge, AFollowerWhoseClockWasAlwaysAheadDeletesNothingWhenItLeads) {
+  ASSERT_TRUE(cluster.start_all());
+  cluster.node(0).world.now.wall_us += 10 * kYear;
+  begin(60 * kSecond);
+  for (const std::size_t next : {0U, 1U, 0U}) {
+    ASSERT_TRUE(lead(next));
+    ASSERT_TRUE(append(1));
+    cluster.advance(15 * kSecond);
+    EXPECT_EQ(deleted(), 0U);
+  }
+  cluster.advance(70 * kSecond);
+  EXPECT_EQ(deleted(), 4U);
+}
+
+TEST_F(ClusterAge, AnIdleLeaderWhoseClockIsAheadWritesNothing) {
+  ASSERT_TRUE(cluster.start_all());
+  begin(kHour);
+  // The preferred leader leads by then, and stays.
+  cluster.advance(60 * kSecond);
+  cluster.node(*cluster.leader(testing::kData)).world.now.wall_us += 10 * kYear;
+  ASSERT_TRUE(append(1));
+  cluster.advance(2 * kMinute);
+  const LogId last = leading_replica().log().last();
+  cluster.advance(30 * kSecond);
+  EXPECT_EQ(leading_replica().log().last(), last);
+}
+
+TEST_F(ClusterAge, OneWrongClockDoesNotSayHowLongAllWereDown) {
+  ASSERT_TRUE(cluster.start_all());
+  begin(60 * kSecond);
+  cluster.advance(20 * kSecond);
+  for (std::size_t i = 0; i < cluster.size(); ++i) cluster.kill(i);
+  ASSERT_TRUE(cluster.start_all());
+  cluster.node(0).world.now.wall_us += 10 * kYear;
+  ASSERT_TRUE(lead(0));
+  cluster.advance(20 * kSecond);
+  EXPECT_EQ(deleted(), 0U);
+}
+
+TEST_F(ClusterAge, AMajorityThatAgreesSaysHowLongAllWereDown) {
+  ASSERT_TRUE(cluster.start_all());
+  begin(60 * kSecond);
+  cluster.advance(20 * kSecond);
+  for (std::size_t i = 0; i < cluster.size(); ++i) cluster.kill(i);
+  ASSERT_TRUE(cluster.start_all());
+  for (std::size_t i = 0; i < 2; ++i) cluster.node(i).world.now.wall_us += 100 * kSecond;
+  ASSERT_TRUE(lead(2));
+  cluster.advance(9 * kSecond);
+  EXPECT_EQ(deleted(), 0U);
+  cluster.advance(5 * kSecond);
+  EXPECT_EQ(deleted(), 1U);
+}
+
+}  // namespace
+}  // namespace lignum::server

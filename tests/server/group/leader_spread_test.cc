@@ -1,0 +1,80 @@
+// Who leads a group when nothing is wrong.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+
+#include "raft/base/types.h"
+#include "raft/membership.h"
+#include "server/group/membership_reconciler.h"
+#include "tests/server/cluster_fixture.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::ClusterTest;
+using testing::kData;
+
+constexpr std::int64_t kSecond = 1'000'000;
+
+class Spread : public ClusterTest {
+ protected:
+  [[nodiscard]] std::size_t preferred() {
+    const ReplicaId wanted = preferred_leader(kData, leading_replica().core().membership());
+    std::size_t node = 0;
+    while (cluster.cell(node).self != wanted) ++node;
+    return node;
+  }
+  // Somebody else than `node` leads.
+  [[nodiscard]] bool take_from(std::size_t node) {
+    const std::size_t other = (node + 1) % cluster.size();
+    return cluster.wait([&] {
+      const auto leader = cluster.leader(kData);
+      if (!leader) return false;
+      if (*leader == other) return true;
+      static_cast<void>(leading_replica().transfer_leadership(cluster.cell(other).self));
+      return false;
+    });
+  }
+};
+
+TEST(PreferredLeader, EveryVoterIsPreferredByAsManyGroups) {
+  raft::Membership members;
+  for (const std::uint32_t node : {1U, 2U, 3U}) {
+    members.voters.push_back({.node = NodeId(node), .incarnation = NodeIncarnation(7)});
+  }
+  for (std::uint32_t group = 1; group <= 9; ++group) {
+    EXPECT_EQ(preferred_leader(GroupId(group), members), members.voters[group % 3]);
+  }
+}
+
+TEST_F(Spread, APreferredLeaderThatIsReadyLeadsAfterAPauseThatDoubles) {
+  serve();
+  const std::size_t wanted = preferred();
+  for (const std::int64_t pause : {30, 60}) {
+    ASSERT_TRUE(take_from(wanted));
+    cluster.advance((pause - 3) * kSecond);
+    EXPECT_NE(cluster.leader(kData), wanted) << pause;
+    cluster.advance(6 * kSecond);
+    EXPECT_EQ(cluster.leader(kData), wanted) << pause;
+  }
+  EXPECT_TRUE(append(1));
+}
+
+TEST_F(Spread, APreferredLeaderThatIsDownIsWaitedFor) {
+  serve();
+  const std::size_t wanted = preferred();
+  ASSERT_TRUE(take_from(wanted));
+  cluster.kill(wanted);
+  cluster.advance(60 * kSecond);
+  ASSERT_TRUE(append(1));
+  ASSERT_TRUE(cluster.start(wanted));
+  cluster.advance(25 * kSecond);
+  EXPECT_NE(cluster.leader(kData), wanted);
+  cluster.advance(10 * kSecond);
+  EXPECT_EQ(cluster.leader(kData), wanted);
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,374 @@
+// Shards that move between groups, by hand and by the balance, on whole nodes.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/proto/client.pb.h"
+#include "net/proto/moves.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/service/call.h"
+#include "storage/format/record_batch.h"
+#include "tests/server/batches.h"
+#include "tests/server/move_fixture.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::code_of;
+using ::testing::Contains;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+constexpr std::int64_t kSecond = 1'000'000;
+
+class Moves : public ::testing::Test {
+ protected:
+  explicit Moves(std::size_t nodes = 3) : cluster(nodes) {}
+
+  void serve(std::uint32_t shards = 1, std::uint32_t groups = 2) {
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = groups;
+    ASSERT_TRUE(cluster.start_all());
+    wire::Request create = testing::create_request("app");
+    create.mutable_create_stream()->set_shards(shards);
+    stream = cluster.make_stream(create, GroupId(2)).value_or(0);
+    ASSERT_NE(stream, 0U);
+    testing::greet(cluster);
+    // The preferred leaders lead by then, and stay.
+    cluster.advance(40 * kSecond);
+    first = group();
+    other = GroupId(3 - first.value());
+    clients.emplace(cluster);
+  }
+  testing::InnerClients& inner() {
+    return clients.value();
+  }  // NOLINT(bugprone-unchecked-optional-access)
+  std::size_t leader(GroupId of) { return cluster.leader(of).value_or(0); }
+  net::StreamRoute route() {
+    return *cluster.node(leader(kMetaGroup)).host().router().table()->find("app");
+  }
+  GroupId group(std::uint32_t shard = 0) { return route().shards.at(shard); }
+  Answer ask(wire::Request request) { return inner().call(leader(kMetaGroup), std::move(request)); }
+  Answer move(GroupId to) { return ask(testing::move_request("app", 0, to)); }
+  void bounce() {
+    const Answer answer = move(GroupId(3 - group().value()));
+    ASSERT_TRUE(answer.response.shards().move().moved()) << answer.response.failure().message();
+    inner().advance(kSecond / 10);
+  }
+  Answer append_in(GroupId to, std::uint32_t records, std::optional<ProducerStamp> producer = {}) {
+    return inner().call(leader(to), testing::append_request(stream, 0),
+                        testing::make_batch(records, producer));
+  }
+  wire::AppendReply append(std::uint32_t records, std::optional<ProducerStamp> producer = {}) {
+    const Answer answer = append_in(group(), records, producer);
+    EXPECT_TRUE(answer.response.has_append()) << answer.response.failure().message();
+    return answer.response.append();
+  }
+  // The offsets of the batches from `from` on, as a reader with a cursor gets them.
+  std::vector<std::uint64_t> bases(std::size_t node, std::uint64_t from = 0) {
+    std::vector<std::uint64_t> found;
+    wire::Request request = testing::read_request(stream, 0, from);
+    request.mutable_read()->set_linearizable(true);
+    while (true) {
+      const Answer answer = inner().call(node, request);
+      const wire::ReadReply& reply = answer.response.read();
+      EXPECT_FALSE(answer.response.has_failure()) << answer.response.failure().message();
+      for (const wire::BatchInfo& batch : reply.batches()) found.push_back(batch.base_offset());
+      if (reply.next_offset() == reply.watermark()) return found;
+      request.mutable_read()->set_from_offset(reply.next_offset());
+      request.mutable_read()->set_after_us(reply.next_after_us());
+    }
+  }
+  wire::OffsetsReply offsets(std::optional<TimeUs> at = {}) {
+    wire::Request request;
+    request.mutable_offsets()->set_stream(stream);
+    request.mutable_offsets()->set_linearizable(true);
+    if (at) request.mutable_offsets()->set_at_us(*at);
+    const Answer answer = ask(request);
+    EXPECT_FALSE(answer.response.has_failure()) << answer.response.failure().message();
+    return answer.response.offsets();
+  }
+  Answer trim(std::uint64_t before) {
+    wire::Request request;
+    request.mutable_trim()->set_stream(stream);
+    request.mutable_trim()->set_before_offset(before);
+    return ask(request);
+  }
+
+  testing::SimCluster cluster;
+  std::optional<testing::InnerClients> clients;
+  std::uint64_t stream = 0;
+  GroupId first, other;
+};
+
+TEST_F(Moves, AShardContinuesElsewhereAndBackAndIsReadAsOne) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const TimeUs early = append(3).append_time_us();
+  const wire::MoveDone done = move(other).response.shards().move();
+  EXPECT_TRUE(done.moved());
+  EXPECT_EQ(done.first_offset(), 3U);
+  EXPECT_EQ(group(), other);
+  const TimeUs middle = append(2).append_time_us();
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  EXPECT_EQ(append(4).base_offset(), 5U);
+
+  for (std::size_t node = 0; node < cluster.size(); ++node)
+    EXPECT_THAT(bases(node), ElementsAre(0, 3, 5));
+  EXPECT_EQ(offsets().start_offset(), 0U);
+  EXPECT_EQ(offsets().watermark(), 9U);
+  EXPECT_EQ(offsets(early).offset(), 0U);
+  EXPECT_EQ(offsets(early + 1).offset(), 3U);
+  EXPECT_EQ(offsets(middle + 1).offset(), 5U);
+  EXPECT_FALSE(move(first).response.shards().move().moved());
+}
+
+TEST_F(Moves, ACursorOfAnotherHistoryIsRefusedAtTheBeginningOfASection) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const TimeUs time = append(3).append_time_us();
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  append(2);
+  wire::Request request = testing::read_request(stream, 0, 3);
+  request.mutable_read()->set_after_us(time);
+  EXPECT_EQ(inner().call(leader(other), request).response.read().batches_size(), 1);
+  request.mutable_read()->set_after_us(time - 1);
+  EXPECT_EQ(code_of(inner().call(leader(other), request)), Errc::kOtherHistory);
+}
+
+TEST_F(Moves, TheOldGroupSendsClientsOnWithoutNamingALeaderForItself) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  ASSERT_NE(leader(first), leader(other));
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  const wire::Failure refusal = append_in(first, 1).response.failure();
+  EXPECT_EQ(static_cast<Errc>(refusal.code()), Errc::kNotFound);
+  EXPECT_EQ(refusal.group(), other.value());
+  EXPECT_EQ(refusal.group_leader(), "sim:" + std::to_string(leader(other) + 1));
+  EXPECT_FALSE(refusal.has_leader());
+}
+
+TEST_F(Moves, ARepeatedBatchIsKnownInTheNewGroup) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  wire::Request request;
+  request.mutable_init_producer();
+  const ProducerId id(ask(request).response.init_producer().producer_id());
+  inner().advance(kSecond / 10);
+  const ProducerStamp content{.id = kContentIds, .epoch = 0, .base_sequence = 0};
+  const wire::AppendReply original =
+      append(3, ProducerStamp{.id = id, .epoch = 0, .base_sequence = 0});
+  append(1, content);
+  ASSERT_NO_FATAL_FAILURE(bounce());
+
+  const wire::AppendReply again =
+      append(3, ProducerStamp{.id = id, .epoch = 0, .base_sequence = 0});
+  EXPECT_TRUE(again.duplicate());
+  EXPECT_EQ(again.append_time_us(), original.append_time_us());
+  EXPECT_TRUE(append(1, content).duplicate());
+  EXPECT_EQ(append(1, ProducerStamp{.id = id, .epoch = 0, .base_sequence = 3}).base_offset(), 4U);
+}
+
+TEST_F(Moves, TheSealWakesAWaitingReader) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  wire::Request request = testing::read_request(stream, 0, 0);
+  request.mutable_read()->set_wait_ms(20'000);
+  const testing::Pending waiting = cluster.node(leader(first)).send(request);
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  EXPECT_EQ(waiting->value_or(Answer()).response.failure().group(), other.value());
+}
+
+TEST_F(Moves, AppendsContinueBeforeTheCatalogueKnows) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  append(2);
+  inner().loses = [](const wire::Request& request) { return request.group() == 0; };
+  EXPECT_EQ(code_of(move(other)), Errc::kUnknownOutcome);
+  EXPECT_EQ(group(), first);
+  EXPECT_EQ(append_in(other, 1).response.append().base_offset(), 2U);
+  EXPECT_THAT(bases(leader(first)), ElementsAre(0, 2));
+
+  // It is too late to withdraw it.
+  EXPECT_TRUE(move(first).response.shards().move().withdrawn());
+  inner().loses = [](const wire::Request&) { return false; };
+  inner().advance(3 * kSecond);
+  EXPECT_EQ(group(), other);
+}
+
+TEST_F(Moves, TrimsGoThroughTheSectionsAndMakeRoomForMore) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  for (int i = 0; i < 8; ++i) {
+    append(2);
+    ASSERT_NO_FATAL_FAILURE(bounce());
+  }
+  EXPECT_THAT(move(other).response.failure().message(), HasSubstr("below offset 2"));
+  EXPECT_EQ(code_of(trim(17)), Errc::kOffsetOutOfRange);
+  EXPECT_EQ(offsets().start_offset(), 0U);
+
+  EXPECT_EQ(trim(5).response.trim().start_offset(), 5U);
+  EXPECT_EQ(offsets().start_offset(), 5U);
+  EXPECT_EQ(trim(1).response.trim().start_offset(), 5U);
+  inner().advance(4 * kSecond);
+  EXPECT_EQ(route().oldest(ShardNumber(0)).number, 2U);
+  EXPECT_EQ(ask(testing::read_request(stream, 0, 0)).response.failure().start_offset(), 5U);
+  ASSERT_NO_FATAL_FAILURE(bounce());
+  EXPECT_THAT(bases(0, 5), ElementsAre(4, 6, 8, 10, 12, 14));
+}
+
+TEST_F(Moves, WhatCannotMoveIsRefusedInASentence) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  const auto why = [this](const std::string& name, std::uint32_t shard, std::uint32_t to) {
+    return ask(testing::move_request(name, shard, GroupId(to))).response.failure().message();
+  };
+  EXPECT_THAT(why("web", 0, 1), HasSubstr("'web' does not exist"));
+  EXPECT_THAT(why("app", 1, 1), HasSubstr("has the shards 0 to 0"));
+  EXPECT_THAT(why("app", 0, 0), HasSubstr("there is no data group 0"));
+  EXPECT_THAT(why("app", 0, 3), HasSubstr("the groups 1 to 2"));
+  inner().loses = [this](const wire::Request& request) { return request.group() == other.value(); };
+  EXPECT_THAT(why("app", 0, other.value()), HasSubstr("is not ready for the move"));
+  EXPECT_EQ(route().plan(ShardNumber(0)), nullptr);
+}
+
+TEST_F(Moves, NothingMovesWhileANodeIsOlder) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  testing::greet(cluster, net::kMovesCommandVersion - 1);
+  EXPECT_THAT(move(other).response.failure().message(), HasSubstr("node 1 still runs an older"));
+}
+
+class Balance : public Moves {
+ protected:
+  Balance() : Moves(1) {}
+
+  // The shards of the first group take 2 MiB/s together.
+  void load_for(int seconds) {
+    if (busy.empty()) {
+      for (std::uint32_t shard = 0; shard < 32 && busy.size() < 4; ++shard) {
+        if (group(shard) == first) busy.push_back(shard);
+      }
+    }
+    const std::vector<std::byte> batch = testing::make_batch(1, std::nullopt);
+    for (int second = 0; second < seconds; ++second) {
+      for (std::size_t i = 0; i < 512; ++i) {
+        cluster.node(0).send(testing::append_request(stream, busy[i % busy.size()]), batch);
+      }
+      cluster.node(0).balance();
+      inner().advance(kSecond);
+    }
+  }
+  wire::BalanceState state(std::optional<bool> on = {}) {
+    wire::Request request;
+    wire::BalanceWish& wish = *request.mutable_shards()->mutable_balance();
+    if (on) wish.set_on(*on);
+    return ask(request).response.shards().balance();
+  }
+
+  std::vector<std::uint32_t> busy;
+};
+
+TEST_F(Balance, SaysWhatItWouldDoThenDoesItAndStops) {
+  ASSERT_NO_FATAL_FAILURE(serve(32));
+  load_for(30);
+  ASSERT_EQ(busy.size(), 4U);
+  EXPECT_THAT(state().remarks(), Contains(HasSubstr("has measured the load for 30s of 2m")));
+  wire::Request list;
+  list.mutable_shards()->mutable_load();
+  const wire::ShardsReply listed = ask(list).response.shards();
+  ASSERT_EQ(listed.shards_size(), 4);
+  EXPECT_NEAR(listed.shards(0).rate().batches(), 128, 15);
+
+  EXPECT_FALSE(state(false).on());
+  load_for(100);
+  EXPECT_EQ(state().done_size(), 0);
+  EXPECT_EQ(state().next_size(), 2);
+  const wire::BalanceState uneven = state();
+  ASSERT_EQ(uneven.groups_size(), 2);
+  for (const wire::GroupLoad& each : uneven.groups()) {
+    EXPECT_EQ(each.load() > 0, GroupId(each.group()) == first);
+    EXPECT_EQ(each.leader(), 1U);
+    EXPECT_THAT(each.nodes(), ElementsAre(1U));
+  }
+
+  cluster.node(0).disk_use = {81, 100};
+  load_for(11);
+  EXPECT_THAT(state(true).remarks(), Contains(HasSubstr("node 1 is 81 % full")));
+  EXPECT_EQ(state().next_size(), 0);
+
+  cluster.node(0).disk_use = {};
+  load_for(40);
+  const wire::BalanceState after = state();
+  ASSERT_EQ(after.done_size(), 2);
+  EXPECT_THAT(after.done(0).reason(), HasSubstr("takes 2.0 times the average load"));
+  EXPECT_THAT(after.remarks(), ElementsAre(HasSubstr("nothing needs to move")));
+  EXPECT_EQ(
+      std::ranges::count_if(busy, [this](std::uint32_t shard) { return group(shard) == other; }),
+      2);
+}
+
+TEST_F(Balance, APlanOfMoreThan300MovesIsMarkedAsPartial) {
+  ASSERT_NO_FATAL_FAILURE(serve(1, 16));
+  // A node reports 100 shards of each group.
+  std::map<std::uint32_t, std::vector<wire::Request>> appends;
+  for (const char* const name : {"a", "b", "c"}) {
+    wire::Request create = testing::create_request(name);
+    create.mutable_create_stream()->set_shards(1024);
+    const Answer answer = ask(create);
+    ASSERT_TRUE(answer.response.has_create_stream()) << answer.response.failure().message();
+    const wire::StreamInfo& created = answer.response.create_stream().stream();
+    for (const wire::ShardPlacement& shard : created.shards()) {
+      std::vector<wire::Request>& own = appends[shard.group()];
+      if (own.size() < 100) own.push_back(testing::append_request(created.id(), shard.shard()));
+    }
+  }
+  // Each of the three groups takes about 3 MiB/s for one measurement.
+  const std::vector<std::byte> batch = testing::make_batch(1, std::nullopt);
+  const auto plan_after_load = [&](std::uint32_t first_group) {
+    inner().advance(12 * kSecond);
+    for (int round = 0; round < 80; ++round) {
+      for (std::uint32_t id = first_group; id < first_group + 3; ++id) {
+        for (const wire::Request& request : appends[id]) cluster.node(0).send(request, batch);
+      }
+      inner().advance(kSecond / 10);
+    }
+    cluster.node(0).balance();
+    inner().advance(kSecond);
+    return state();
+  };
+  const std::string remark = "only the next 300 moves are listed";
+
+  // Three groups give away 78 shards each.
+  const wire::BalanceState within = plan_after_load(1);
+  EXPECT_GT(within.next_size(), 200);
+  EXPECT_LT(within.next_size(), 300);
+  EXPECT_THAT(within.remarks(), ::testing::Not(Contains(remark)));
+
+  // Six groups give away 55 shards each.
+  const wire::BalanceState beyond = plan_after_load(4);
+  EXPECT_EQ(beyond.next_size(), 300);
+  EXPECT_THAT(beyond.remarks(), Contains(remark));
+}
+
+TEST_F(Balance, WithdrawsAMoveThatDoesNotHappen) {
+  ASSERT_NO_FATAL_FAILURE(serve());
+  int offers = 0;
+  inner().loses = [&offers](const wire::Request& request) {
+    return request.section().has_offer_us() && ++offers > 1;
+  };
+  EXPECT_EQ(code_of(move(other)), Errc::kUnknownOutcome);
+  EXPECT_NE(route().moved.size(), 0U);
+  for (int second = 0; second < 70; ++second) {
+    cluster.node(0).balance();
+    inner().advance(kSecond);
+  }
+  EXPECT_EQ(route().moved.size(), 0U);
+  EXPECT_EQ(append(1).base_offset(), 0U);
+}
+
+}  // namespace
+}  // namespace lignum::server

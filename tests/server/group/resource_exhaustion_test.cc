@@ -1,0 +1,150 @@
+// A node that runs short of something: it refuses what it cannot do, serves the rest, and goes on
+// by itself when there is enough again. What is short is never taken for a failed disk.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/group/data/data_group.h"
+#include "server/group/host/group_files.h"
+#include "tests/server/batches.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::append_request;
+using testing::Cell;
+using testing::code_of;
+using testing::create_request;
+using testing::make_batch;
+using testing::read_request;
+using testing::SimNode;
+
+constexpr std::size_t kSegment = std::size_t{64} << 10;
+constexpr std::int64_t kSecondUs = 1'000'000;
+
+class ShortageTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    const SegmentStoreOptions options{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
+    cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
+    cell.groups = 1;
+    cell.reserve_bytes = std::uint64_t{256} << 10;
+    start();
+    auto request = create_request("app");
+    request.mutable_create_stream()->set_shards(1);
+    stream = node->call(request)->response.create_stream().stream().id();
+  }
+  void start() {
+    node = std::make_unique<SimNode>(cell);
+    ASSERT_TRUE(node->start()) << node->error;
+  }
+  // Another program writes until nothing is left.
+  void take_the_rest() { cell.disk->set_capacity(cell.disk->used_bytes()); }
+  // None: it was acknowledged.
+  std::optional<Errc> append() {
+    const auto pending =
+        node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
+    for (int i = 0; i < 40 && !*pending && !node->world.dead; ++i) node->world.advance(10'000);
+    if (*pending && (*pending)->response.has_append()) {
+      next = (*pending)->response.append().base_offset() + 1;
+      return std::nullopt;
+    }
+    return code_of(*pending);
+  }
+  std::optional<Errc> append_until_refused() {
+    std::optional<Errc> refused;
+    for (int i = 0; i < 1000 && !refused; ++i) refused = append();
+    return refused;
+  }
+  // Reads to the end; returns where that is.
+  std::uint64_t read_all(std::uint64_t from) {
+    while (true) {
+      const auto answer = node->call(read_request(stream, 0, from));
+      if (!answer || !answer->response.has_read()) return 0;
+      const auto& read = answer->response.read();
+      if (read.next_offset() >= read.watermark()) return read.next_offset();
+      from = read.next_offset();
+    }
+  }
+  bool trim(std::uint64_t before) {
+    wire::Request request;
+    request.mutable_trim()->set_stream(stream);
+    request.mutable_trim()->set_before_offset(before);
+    const auto answer = node->call(request);
+    return answer && answer->response.has_trim();
+  }
+  std::uint64_t log_bytes() {
+    std::uint64_t found = 0;
+    const auto sent = node->host().router().on_group(
+        GroupId(1), [&found](const DataGroup& group) { found = group.status().usage.bytes; });
+    EXPECT_TRUE(sent);
+    node->world.run();
+    return found;
+  }
+
+  Cell cell;
+  std::unique_ptr<SimNode> node;
+  std::uint64_t stream = 0;
+  // The offset that the next record is given.
+  std::uint64_t next = 0;
+};
+
+// Beside a program that takes every byte as soon as it is free.
+TEST_F(ShortageTest, AKilledNodeStartsOnAFullDiskAndATrimGivesSpaceBackEveryTime) {
+  std::uint64_t first = 0;
+  for (int round = 0; round < 8; ++round) {
+    SCOPED_TRACE(round);
+    // A segment is prepared only where 16 MiB stay free beside it.
+    cell.disk->set_capacity(cell.disk->used_bytes() + (std::uint64_t{17} << 20));
+    node->world.advance(2 * kSecondUs);
+    ASSERT_EQ(append_until_refused(), Errc::kNoSpace);
+    take_the_rest();
+    node.reset();
+    take_the_rest();
+    ASSERT_NO_FATAL_FAILURE(start());
+    EXPECT_EQ(read_all(first), next);
+    const std::uint64_t before = log_bytes();
+    first = next - 1;
+    ASSERT_TRUE(trim(first));
+    for (int second = 0; second < 30; ++second) {
+      take_the_rest();
+      node->world.advance(kSecondUs);
+    }
+    ASSERT_FALSE(node->world.dead) << node->world.death;
+    EXPECT_LT(log_bytes(), before / 2);
+    EXPECT_EQ(read_all(first), next);
+  }
+}
+
+TEST_F(ShortageTest, WithoutDescriptorsAppendsAreRefusedUntilThereAreSome) {
+  for (int round = 0; round < 3; ++round) {
+    SCOPED_TRACE(round);
+    for (int i = 0; i < 30; ++i) ASSERT_EQ(append(), std::nullopt);
+    // So that old records are on the disk alone.
+    node.reset();
+    ASSERT_NO_FATAL_FAILURE(start());
+    cell.disk->set_files_max(0);
+    ASSERT_EQ(append_until_refused(), Errc::kTooManyFiles);
+    // What is not in memory has to wait.
+    EXPECT_EQ(code_of(node->call(read_request(stream, 0, 0))), Errc::kTooManyFiles);
+    EXPECT_EQ(read_all(next - 1), next);
+    node->world.advance(20 * kSecondUs);
+    ASSERT_FALSE(node->world.dead) << node->world.death;
+    cell.disk->set_files_max(1000);
+    node->world.advance(2 * kSecondUs);
+    ASSERT_EQ(append(), std::nullopt);
+    EXPECT_EQ(read_all(0), next);
+  }
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,195 @@
+// A data directory is put back to an earlier copy, as docs/operating/running.md tells, while
+// clients live on: what the lost history gave out must not pass for something of the new one.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/group/host/group_files.h"
+#include "server/service/call.h"
+#include "storage/format/record_batch.h"
+#include "storage/node/state_store.h"
+#include "tests/server/batches.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::append_request;
+using testing::Cell;
+using testing::code_of;
+using testing::create_request;
+using testing::make_batch;
+using testing::read_request;
+using testing::SimNode;
+
+constexpr std::size_t kSegment = std::size_t{64} << 10;
+
+class RollbackTest : public ::testing::Test {
+ protected:
+  RollbackTest() {
+    const SegmentStoreOptions options{
+        .segment_bytes_min = kSegment, .segment_bytes_max = kSegment, .early_flush_bytes = 1};
+    cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
+    start();
+  }
+  void start() {
+    cell.wall_us += way_back_us;
+    node = std::make_unique<SimNode>(cell);
+    ASSERT_TRUE(node->start()) << node->error;
+  }
+  void stop() {
+    ASSERT_TRUE(node->stop());
+    node.reset();
+  }
+  void copy() {
+    stop();
+    copied_disk = cell.disk->clone();
+    copied_store = *cell.store;
+    start();
+  }
+  void put_back() {
+    stop();
+    cell.disk = copied_disk->clone();
+    *cell.store = copied_store;
+    start();
+  }
+
+  std::uint64_t create(const std::string& name) {
+    auto request = create_request(name);
+    request.mutable_create_stream()->set_shards(1);
+    const auto answer = node->call(request);
+    EXPECT_TRUE(answer && answer->response.has_create_stream());
+    return answer ? answer->response.create_stream().stream().id() : 0;
+  }
+  ProducerId new_producer() {
+    wire::Request request;
+    request.mutable_init_producer();
+    const auto answer = node->call(request);
+    EXPECT_TRUE(answer && answer->response.has_init_producer());
+    return ProducerId(answer ? answer->response.init_producer().producer_id() : 0);
+  }
+  std::optional<Answer> append(std::uint64_t stream, std::uint32_t records,
+                               std::optional<ProducerStamp> producer = {},
+                               const std::string& text = "record ") {
+    const auto pending = node->send(append_request(stream, 0), make_batch(records, producer, text));
+    // A segment may have to be prepared first.
+    for (int i = 0; i < 40 && !*pending; ++i) node->world.advance(10'000);
+    return *pending;
+  }
+  std::optional<Answer> read(std::uint64_t stream, std::uint64_t from,
+                             std::optional<TimeUs> after = {}) {
+    auto request = read_request(stream, 0, from);
+    if (after) request.mutable_read()->set_after_us(*after);
+    return node->call(request);
+  }
+
+  // How far the clock moves on between two lives.
+  TimeUs way_back_us = 1'000'000;
+  Cell cell;
+  std::unique_ptr<SimNode> node;
+  std::unique_ptr<jepsen::SimDisk> copied_disk;
+  storage::MemoryStateStore copied_store;
+};
+
+TEST_F(RollbackTest, NoHistoryGivesOutTheIdsOfAnother) {
+  way_back_us = 1;
+  new_producer();
+  create("before");
+  copy();
+  std::set<ProducerId> producers;
+  std::set<std::uint64_t> streams;
+  for (int life = 0; life < 50; ++life) {
+    ProducerId last(0);
+    for (int i = 0; i < 5; ++i) {
+      const ProducerId id = new_producer();
+      EXPECT_GT(id, last) << "they rise";
+      last = id;
+      EXPECT_TRUE(producers.insert(id).second) << id.value() << " in life " << life;
+      const std::uint64_t stream = create("s" + std::to_string(i));
+      EXPECT_TRUE(streams.insert(stream).second) << stream << " in life " << life;
+    }
+    put_back();
+  }
+}
+
+TEST_F(RollbackTest, AProducerOfALostHistoryIsRefused) {
+  const std::uint64_t stream = create("app");
+  copy();
+  const auto batch = [&](ProducerId id, std::int32_t sequence) {
+    return append(stream, 1, ProducerStamp{.id = id, .epoch = 0, .base_sequence = sequence});
+  };
+  const ProducerId lost = new_producer();
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(batch(lost, i)->response.has_append());
+  put_back();
+  EXPECT_EQ(code_of(batch(lost, 3)), Errc::kUnknownProducer) << "nobody has an id yet";
+  const ProducerId other = new_producer();
+  for (int i = 0; i < 5; ++i) {
+    const auto answer = batch(other, i);
+    ASSERT_TRUE(answer->response.has_append());
+    EXPECT_FALSE(answer->response.append().duplicate());
+  }
+  EXPECT_EQ(code_of(batch(lost, 3)), Errc::kUnknownProducer);
+}
+
+TEST_F(RollbackTest, AReaderOfALostHistoryIsRefusedWhateverTheLogHasGrownTo) {
+  const std::uint64_t stream = create("app");
+  const std::string text(4000, 'x');
+  const auto fill = [&](int batches) {
+    for (int i = 0; i < batches; ++i) {
+      ASSERT_TRUE(append(stream, 3, {}, text)->response.has_append());
+    }
+  };
+  fill(20);
+  copy();
+  fill(20);
+  // By offset: what a reader knows that has read so far. Places lie at the ends of batches.
+  std::map<std::uint64_t, TimeUs> places;
+  for (std::uint64_t from = 0; from < 120;) {
+    const auto answer = read(stream, from);
+    ASSERT_TRUE(answer && answer->response.has_read());
+    for (const wire::BatchInfo& info : answer->response.read().batches()) {
+      places[info.base_offset() + 1] = info.append_time_us();
+      places[info.base_offset() + 3] = info.append_time_us();
+    }
+    from = answer->response.read().next_offset();
+    EXPECT_EQ(answer->response.read().next_after_us(), places.at(from));
+  }
+  const auto expect_refused_above = [&](std::uint64_t last_known) {
+    for (const auto& [offset, time] : places) {
+      const auto answer = read(stream, offset, time);
+      EXPECT_EQ(code_of(answer), offset > last_known ? Errc::kOtherHistory : Errc{}) << offset;
+    }
+  };
+  expect_refused_above(120);
+  put_back();
+  expect_refused_above(60);
+  for (int i = 0; i < 3; ++i) {
+    fill(10);
+    expect_refused_above(60);
+  }
+  stop();
+  start();
+  expect_refused_above(60);
+  // What was trimmed cannot be compared.
+  wire::Request trim;
+  trim.mutable_trim()->set_stream(stream);
+  trim.mutable_trim()->set_before_offset(90);
+  ASSERT_TRUE(node->call(trim)->response.has_trim());
+  EXPECT_TRUE(read(stream, 90, places.at(90))->response.has_read());
+  EXPECT_EQ(code_of(read(stream, 93, places.at(93))), Errc::kOtherHistory);
+}
+
+}  // namespace
+}  // namespace lignum::server

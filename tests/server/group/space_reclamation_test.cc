@@ -1,0 +1,182 @@
+// Space is given back: after trims, after deletions, and also when the node died in between.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/group/data/data_group.h"
+#include "server/group/data/retention_manager.h"
+#include "server/group/host/group_files.h"
+#include "server/state/shard/shard_state.h"
+#include "tests/server/batches.h"
+#include "tests/server/manual_env.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::append_request;
+using testing::Cell;
+using testing::create_request;
+using testing::make_batch;
+using testing::read_request;
+using testing::SimNode;
+
+constexpr std::size_t kSegment = std::size_t{64} << 10;
+
+class SpaceTest : public ::testing::Test {
+ protected:
+  SpaceTest() {
+    const SegmentStoreOptions options{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
+    cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
+    cell.groups = 1;
+  }
+  void start() {
+    node = std::make_unique<SimNode>(cell);
+    ASSERT_TRUE(node->start()) << node->error;
+  }
+  std::uint64_t create(const std::string& name, std::int64_t retention_bytes = -1) {
+    auto request = create_request(name);
+    request.mutable_create_stream()->set_shards(1);
+    if (retention_bytes > 0) request.mutable_create_stream()->set_retention_bytes(retention_bytes);
+    return node->call(request)->response.create_stream().stream().id();
+  }
+  void fill(std::uint64_t stream) {
+    for (int i = 0; i < 64; ++i) {
+      const auto pending =
+          node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
+      node->world.advance(20'000);
+      ASSERT_TRUE(*pending && (*pending)->response.has_append());
+    }
+  }
+  std::uint64_t bytes() {
+    std::uint64_t found = 0;
+    const auto sent = node->host().router().on_group(
+        GroupId(1), [&found](const DataGroup& group) { found = group.status().usage.bytes; });
+    EXPECT_TRUE(sent);
+    node->world.run();
+    return found;
+  }
+  void remove(const std::string& name) {
+    wire::Request request;
+    request.mutable_delete_stream()->set_name(name);
+    EXPECT_TRUE(node->call(request)->response.has_delete_stream());
+  }
+
+  Cell cell;
+  std::unique_ptr<SimNode> node;
+};
+
+TEST_F(SpaceTest, OfTrimmedRecords) {
+  start();
+  const auto stream = create("app");
+  fill(stream);
+  const auto full = bytes();
+  EXPECT_GE(full, 8 * kSegment);
+  wire::Request trim;
+  trim.mutable_trim()->set_stream(stream);
+  trim.mutable_trim()->set_before_offset(60);
+  EXPECT_EQ(node->call(trim)->response.trim().start_offset(), 60U);
+  node->world.advance(30'000'000);
+  EXPECT_LE(bytes(), 3 * kSegment);
+  EXPECT_EQ(node->call(read_request(stream, 0, 60))->response.read().next_offset(), 64U);
+}
+
+TEST_F(SpaceTest, OfADeletedStreamAlsoAfterAKill) {
+  start();
+  const auto stream = create("app");
+  fill(stream);
+  remove("app");
+  // The checkpoint holds the deletion, the space is not given back yet.
+  EXPECT_TRUE(node->stop());
+  node.reset();
+  start();
+  EXPECT_GE(bytes(), 8 * kSegment);
+  node->world.advance(30'000'000);
+  EXPECT_LE(bytes(), 3 * kSegment);
+}
+
+// What is dropped may be what makes the room.
+TEST_F(SpaceTest, AShardThatFindsNoneKeepsNoOtherFromBeingDropped) {
+  start();
+  const auto stream = create("app");
+  cell.disk->set_capacity(cell.disk->used_bytes());
+  std::optional<Errc> refused;
+  for (int i = 0; i < 200 && refused != Errc::kNoSpace; ++i) {
+    const auto pending =
+        node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
+    node->world.advance(1'000'000);
+    refused = testing::code_of(*pending);
+  }
+  ASSERT_EQ(refused, Errc::kNoSpace);
+  const ShardKey dropped{.stream = StreamId(stream), .shard = ShardNumber(0)};
+  std::vector<ShardSettings> wanted;
+  for (std::uint32_t i = 0; i < 1000; ++i) {
+    wanted.push_back({.key = {.stream = StreamId(stream + 1), .shard = ShardNumber(i)}});
+  }
+  std::optional<Errc> outcome;
+  const auto sent = node->host().router().on_group(GroupId(1), [&](DataGroup& group) {
+    EXPECT_TRUE(group.shard_status(dropped).has_value());
+    net::RoutingTable without_streams;
+    without_streams.set_next_stream(StreamId(stream + 1));
+    group.reconcile(wanted, without_streams, INT64_MAX, [&outcome](const auto& done) {
+      outcome = done ? Errc{} : done.error().error.code();
+    });
+  });
+  ASSERT_TRUE(sent);
+  node->world.advance(1'000'000);
+  EXPECT_EQ(outcome, Errc::kNoSpace);
+  const auto look = node->host().router().on_group(GroupId(1), [&](const DataGroup& group) {
+    EXPECT_FALSE(group.shard_status(dropped).has_value());
+  });
+  ASSERT_TRUE(look);
+  node->world.run();
+}
+
+TEST_F(SpaceTest, ByRetentionOfBytes) {
+  start();
+  const auto stream = create("app", 100'000);
+  fill(stream);
+  node->world.advance(30'000'000);
+  EXPECT_LE(bytes(), 5 * kSegment);
+  const auto read = node->call(read_request(stream, 0, 63));
+  EXPECT_EQ(read->response.read().batches_size(), 1);
+  EXPECT_GT(read->response.read().start_offset(), 40U);
+}
+
+TEST(RetentionNews, TheFirstLineSaysThatItMayNotBeTheLastOne) {
+  testing::ManualWorld world;
+  const auto ports = world.make_ports();
+  RetentionNews news(GroupId(1), *ports, [](StreamId) { return "app"; });
+  const auto cut = [&](std::uint64_t from, std::uint64_t to) {
+    news.on_cut({.shard = {.stream = StreamId(1), .shard = ShardNumber(2)},
+                 .from = Offset(from),
+                 .to = Offset(to),
+                 .reason = RetentionReason::kSize});
+    news.on_tick(world.now);
+  };
+  cut(0, 10);
+  EXPECT_EQ(world.reports, std::vector<std::string>(
+                               {"retention deleted offsets 0 to 9 of app/2 so far: the stream was "
+                                "larger than allowed. Further deletions are reported in an hour"}));
+  world.reports.clear();
+  cut(10, 20);
+  cut(20, 500);
+  EXPECT_TRUE(world.reports.empty());
+  world.now.monotonic_us += RetentionNews::kEveryUs;
+  news.on_tick(world.now);
+  EXPECT_EQ(world.reports,
+            std::vector<std::string>({"retention deleted offsets 10 to 499 of app/2 since the last "
+                                      "report: the stream was larger than allowed"}));
+}
+
+}  // namespace
+}  // namespace lignum::server

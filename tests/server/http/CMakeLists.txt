@@ -1,0 +1,41 @@
+lignum_test(http_formats_tests
+  SOURCES logql_test.cc loki_push_test.cc loki_replies_test.cc
+  APART logql_metric_test.cc otlp_test.cc
+  LIBRARIES lignum_http_formats lignum_query LABELS unit)
+lignum_test(http_service_tests
+  SOURCES access_test.cc certificate_test.cc authenticator_test.cc http_service_test.cc
+    loki_read_test.cc record_sender_test.cc repeated_push_test.cc
+  APART http_client.cc
+  LIBRARIES lignum_app lignum_formats fmt::fmt
+  LABELS server threads)
+# It replaces operator new, as the sanitizers do.
+if(NOT LIGNUM_SANITIZE)
+  lignum_test(http_memory_tests
+    SOURCES request_memory_test.cc
+    APART http_client.cc
+    LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
+endif()
+
+# These scripts need only Python's standard library.
+find_program(PYTHON3 python3)
+if(PYTHON3 AND TARGET logd)
+  foreach(test certificate_expiry corruption counts isolation logql_model memory metrics
+      mixed_requests native_port outage page proxy push quota recipes search_limits security snippets)
+    add_test(NAME http_${test}
+      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 180)
+  endforeach()
+  set_tests_properties(http_page PROPERTIES TIMEOUT 400)
+  foreach(checks order "parameters;index;tenants;tail" limits_of_counts limits_of_memory)
+    list(GET checks 0 name)
+    add_test(NAME http_loki_${name}
+      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/loki_api_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${checks})
+    set_tests_properties(http_loki_${name} PROPERTIES LABELS "http;e2e" TIMEOUT 180)
+  endforeach()
+  add_test(NAME http_reference
+    COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(http_reference PROPERTIES LABELS "http;e2e;stress" TIMEOUT 600)
+endif()
+# As for server/http/web_socket.cc.
+set_source_files_properties(http_service_test.cc PROPERTIES
+  COMPILE_OPTIONS -Wno-deprecated-declarations)

@@ -1,0 +1,240 @@
+// What users of a whole node may do over HTTP.
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <fstream>
+#include <iterator>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/access/access_table.h"
+#include "server/app/app.h"
+#include "server/http/backend.h"
+#include "server/http/routes.h"
+#include "tests/server/http/http_client.h"
+#include "tests/server/http/http_service_fixture.h"
+
+namespace lignum::server::http {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::AnyOf;
+using ::testing::HasSubstr;
+using ::testing::Not;
+
+constexpr std::string_view kSecret = "the code is 4711";
+constexpr std::string_view kSelector = "query=%7Bstream%3D~%22.%2B%22%7D";
+
+std::string bearer(std::string_view key) {
+  return fmt::format("Authorization: Bearer {}\r\n", key);
+}
+
+class HttpAccessTest : public HttpServiceTest {
+ protected:
+  HttpAccessTest() {
+    std::ifstream file(directory + "/data/token");
+    const std::string token((std::istreambuf_iterator<char>(file)), {});
+    auto connected =
+        Client::connect({.endpoints = {fmt::format("127.0.0.1:{}", app->port())}, .token = token});
+    EXPECT_TRUE(connected) << connected.error().message();
+    admin = std::move(*connected);
+  }
+  // Returns the header of requests of a new user.
+  std::string add(const std::string& name, std::vector<AccessRule> rules) {
+    const auto made = admin->add_user({.name = name, .rules = std::move(rules)});
+    EXPECT_TRUE(made) << made.error().message();
+    return made ? bearer(made->key) : "";
+  }
+
+  std::unique_ptr<Client> admin;
+};
+
+TEST_F(HttpAccessTest, MetricsShowTheLagOfConsumerGroupsWithTheRight) {
+  const std::string ada = add("ada", {{.right = "admin"}});
+  const std::string shop = add("shop", {{.right = "group", .names = "shop-*"}});
+  EXPECT_THAT(call("GET", "/metrics", {}, ada).body, Not(HasSubstr("\nlignum_consumer")));
+  ASSERT_TRUE(admin->create_stream("app", {.shards = 1}));
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(admin->append_wait("app", Record()));
+  const TailStart last_two{.kind = TailStart::Kind::kLast, .count = 2};
+  for (const char* name : {"shop-1", "odd\xff", "odd\\xff", "gone"}) {
+    const auto moved = admin->seek_consumers({.name = name, .stream = "app"}, last_two);
+    ASSERT_TRUE(moved) << moved.error().message();
+    EXPECT_EQ(moved->at(0).offset, Offset(3));
+  }
+  ASSERT_TRUE(admin->forget_consumers("gone"));
+  EXPECT_EQ(admin->list_consumers("gone").error().code(), Errc::kNotFound);
+  const ConsumerGroup::Shard shard =
+      admin->list_consumers("shop-1").value().groups.at(0).shards.at(0);
+  EXPECT_EQ(shard.lag_records, 2U);
+  EXPECT_GT(shard.lag_us, 0);
+
+  const std::string all = call("GET", "/metrics", {}, ada).body;
+  EXPECT_EQ(count(all, "\nlignum_consumer_lag_seconds{"), 3U);
+  EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\xff"} 0)"));
+  EXPECT_THAT(all, HasSubstr(R"(lignum_consumer_members{consumer_group="odd\\x5cxff"} 0)"));
+  EXPECT_THAT(call("GET", "/metrics", {}, shop).body,
+              AllOf(HasSubstr(R"(_lag_records{consumer_group="shop-1",stream=""} 2)"),
+                    HasSubstr("\nlignum_consumer_lag_known 1"), Not(HasSubstr("\"odd"))));
+}
+
+// The address of a route, with the stream in place of "*", and parameters that it needs.
+std::string address_of(const Route& route, std::string_view stream) {
+  std::string path(route.path);
+  if (const std::size_t star = path.find('*'); star != std::string::npos) {
+    path.replace(star, 1, path.starts_with("/loki") ? "stream" : stream);
+  }
+  const bool selects = path.starts_with("/loki") && route.right != Right::kWrite;
+  return selects ? path + "?" + std::string(kSelector) : path;
+}
+
+std::string_view body_of(const Route& route) {
+  if (route.path.ends_with("push")) {
+    return R"({"streams":[{"stream":{"app":"app"},"values":[["1796119200000000000","x"]]}]})";
+  }
+  if (route.path.ends_with("/v1/logs")) {
+    return R"({"resourceLogs":[{"resource":{"attributes":[{"key":"service.name",
+      "value":{"stringValue":"app"}}]},
+      "scopeLogs":[{"logRecords":[{"body":{"stringValue":"x"}}]}]}]})";
+  }
+  return route.path.starts_with("/v1/streams") && route.method == "POST" ? "x\n" : "";
+}
+
+TEST_F(HttpAccessTest, NoAddressShowsOrChangesForeignStreams) {
+  ASSERT_EQ(call("POST", kRecords, std::string(kSecret) + "\n").status, 200);
+  const std::string owner = add("ada", {{.right = "admin"}});
+  const std::string stranger = add("eve", {{.right = "manage", .names = "web*"},
+                                           {.right = "read", .names = "web*"},
+                                           {.right = "write", .names = "web*"}});
+  ASSERT_EQ(call("POST", "/v1/streams/web/records", "hello\n", stranger).status, 200);
+  for (const Route& route : routes()) {
+    // It is a WebSocket, which is tested below.
+    if (route.path.ends_with("/tail")) continue;
+    const std::string address = address_of(route, "app");
+    SCOPED_TRACE(fmt::format("{} {}", route.method, address));
+    const std::string head =
+        route.path.ends_with("/v1/logs") || route.path.ends_with("push") ? std::string(kJson) : "";
+    const HttpReply nobody = call(route.method, address, body_of(route), head);
+    EXPECT_EQ(nobody.status, route.right == Right::kNothing ? 200 : 401) << nobody.body;
+    const HttpReply foreign = call(route.method, address, body_of(route), head + stranger);
+    EXPECT_THAT(foreign.body, AllOf(Not(HasSubstr(kSecret)), Not(HasSubstr("\"app\""))));
+    if (route.path.starts_with("/v1/streams/") || !body_of(route).empty()) {
+      EXPECT_THAT(foreign.status, AnyOf(403, 404)) << foreign.body;
+    }
+    EXPECT_THAT(foreign.body, Not(HasSubstr("Internal"))) << foreign.status;
+  }
+  // Only what is there before.
+  EXPECT_EQ(call("GET", "/v1/streams/app/counts", "", owner).body, "{\"records\":1}\n");
+  EXPECT_THAT(call("GET", kRecords, "", owner).body, HasSubstr(kSecret));
+  // The refusal does not tell whether the stream exists.
+  const auto refusal = [&](const std::string& name) {
+    return call("GET", "/v1/streams/" + name + "/records", "", stranger);
+  };
+  EXPECT_EQ(refusal("app").status, 403);
+  EXPECT_EQ(refusal("nix").status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/app/hint?query=a%3Db", "", stranger).status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/nix/hint?query=a%3Db", "", stranger).status, 403);
+  EXPECT_EQ(call("GET", "/v1/streams/web2/hint?query=a%3Db", "", stranger).status, 404);
+  // Patterns choose among those that the user may see.
+  EXPECT_THAT(call("GET", "/v1/streams/*/records", "", stranger).body,
+              AllOf(HasSubstr("hello"), Not(HasSubstr(kSecret))));
+}
+
+TEST_F(HttpAccessTest, ReadersReadAndWritersWrite) {
+  const std::string owner = add("ada", {{.right = "admin"}});
+  const std::string reader = add("reader", {{.right = "read", .names = "app"}});
+  const std::string writer = add("writer", {{.right = "write", .names = "app"}});
+  EXPECT_EQ(call("POST", kRecords, "a\n", reader).status, 403);
+  EXPECT_EQ(call("POST", kRecords, "a\n", writer).status, 200);
+  // The node knows the stream now, for all users.
+  EXPECT_EQ(call("POST", kRecords, "b\n", reader).status, 403);
+  const std::string once = fmt::format("{}?producer=77&sequence=0", kRecords);
+  EXPECT_EQ(call("POST", once, "b\n", reader).status, 403);
+  EXPECT_EQ(call("GET", kRecords, "", writer).status, 403);
+  EXPECT_EQ(call("PUT", "/v1/streams/app", R"({"shards":2})", writer).status, 403);
+  // Who may read one stream and write to another sees the first one among all.
+  const std::string both =
+      add("both", {{.right = "write", .names = "app"}, {.right = "read", .names = "web"}});
+  EXPECT_EQ(call("POST", "/v1/streams/web/records", "hello\n", owner).status, 200);
+  EXPECT_EQ(count(call("GET", "/v1/streams/*/records", "", both).body, "\n"), 1U);
+  EXPECT_THAT(call("GET", "/v1/streams", "", both).body, HasSubstr("\"app\""));
+  const HttpReply read = call("GET", kRecords, "", reader);
+  EXPECT_EQ(read.status, 200);
+  EXPECT_EQ(count(read.body, "\n"), 1U);
+}
+
+TEST_F(HttpAccessTest, AReaderWhoseRightOrKeyIsTakenAwayGetsNothingMore) {
+  ASSERT_EQ(call("POST", kRecords, "a\n").status, 200);
+  const std::string owner = add("ada", {{.right = "admin"}});
+  const std::string reader = add("reader", {{.right = "read", .names = "app"}});
+  const std::string other = add("other", {{.right = "read", .names = "app"}});
+  const auto follow = [&](HttpClient& client, const std::string& login) {
+    client.send(fmt::format("GET {}?last=1 HTTP/1.1\r\nHost: localhost\r\n{}{}\r\n", kRecords,
+                            kEvents, login));
+    EXPECT_FALSE(client.receive_until("data: {", 1).empty());
+  };
+  HttpClient first(app->http_port());
+  follow(first, reader);
+  HttpClient second(app->http_port());
+  follow(second, other);
+  ASSERT_TRUE(admin->set_user({.name = "reader", .rules = {}}));
+  ASSERT_TRUE(admin->remove_key("other", 1));
+  EXPECT_THAT(first.receive_until("event: error", 1), HasSubstr("may not read"));
+  EXPECT_THAT(second.receive_until("event: error", 1), HasSubstr("login is wrong"));
+  ASSERT_EQ(call("POST", kRecords, "b\n", owner).status, 200);
+}
+
+// So that an operator knows when everybody logs in.
+TEST_F(HttpAccessTest, ClientsWithoutALoginAreCounted) {
+  const auto counted = [this](std::uint32_t wanted) {
+    // A tick closes the node's former client, and connections end a moment later.
+    for (int tries = 0; tries < 20'000; ++tries) {
+      app->watch_directory();
+      const auto stat = admin->stat();
+      if (stat && stat->connections_without_login == wanted) return true;
+    }
+    return false;
+  };
+  EXPECT_EQ(call("GET", "/livez").status, 200);
+  // The node's own client.
+  EXPECT_TRUE(counted(1));
+  EXPECT_EQ(call("GET", "/v1/streams").status, 200);
+  EXPECT_TRUE(counted(2));
+  const std::string owner = add("ada", {{.right = "admin"}});
+  app->watch_directory();
+  EXPECT_EQ(call("GET", "/v1/streams", "", owner).status, 200);
+  EXPECT_TRUE(counted(1));
+}
+
+TEST_F(HttpAccessTest, NoBodyIsReadBeforeTheLogin) {
+  const std::string owner = add("ada", {{.right = "admin"}});
+  HttpClient stranger(app->http_port());
+  // The body never comes.
+  stranger.send(
+      fmt::format("POST {} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000000\r\n"
+                  "Expect: 100-continue\r\n\r\n",
+                  kRecords));
+  const HttpReply refused = stranger.receive();
+  EXPECT_EQ(refused.status, 401);
+  EXPECT_THAT(refused.head, HasSubstr("WWW-Authenticate: Basic"));
+  EXPECT_EQ(call("POST", kRecords, "a\n", owner).status, 200);
+}
+
+TEST(RecentLines, AreOfOneStream) {
+  RecentLines lines;
+  lines.add(7, {.stream = StreamId(1), .shard = ShardNumber(0), .offset = Offset(0)});
+  EXPECT_TRUE(lines.find(StreamId(1), 7));
+  EXPECT_FALSE(lines.find(StreamId(2), 7));
+}
+
+}  // namespace
+}  // namespace lignum::server::http

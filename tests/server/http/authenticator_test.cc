@@ -1,0 +1,140 @@
+// Who is let in over HTTP.
+
+#include "server/http/authenticator.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/proto/client.pb.h"
+#include "net/proto/cluster.pb.h"
+#include "net/wire/login.h"
+#include "raft/base/error.h"
+#include "server/access/access_table.h"
+#include "server/group/router.h"
+#include "server/http/exchange.h"
+#include "server/http/readiness.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "server/service/dispatch.h"
+
+namespace lignum::server::http {
+namespace {
+
+using ::testing::HasSubstr;
+
+// ada:secret, eve:secret, ada:other
+constexpr std::string_view kAda = "Basic YWRhOnNlY3JldA==";
+constexpr std::string_view kEve = "Basic ZXZlOnNlY3JldA==";
+constexpr std::string_view kOldKey = "basic YWRhOm90aGVy";
+
+class GateTest : public ::testing::Test {
+ protected:
+  GateTest() { router.note_users_known(0); }
+  void add_ada() {
+    User ada{
+        .name = "ada",
+        .rules = {{.right = Right::kWrite, .names = "*"}, {.right = Right::kRead, .names = "*"}}};
+    ada.keys.push_back({.number = 1, .hash = net::hash_key("secret")});
+    router.set_users(std::make_shared<const AccessTable>(AccessTable{{"ada", ada}}));
+  }
+  Result<void> admit(const Route& route, std::string_view authorization,
+                     std::string_view header = {}, std::string_view value = "1") {
+    Request request{.method = std::string(route.method)};
+    EXPECT_TRUE(set_target(request, route.path));
+    if (!authorization.empty()) request.headers.emplace_back("authorization", authorization);
+    if (!header.empty()) request.headers.emplace_back(header, value);
+    Exchange exchange(-1, std::move(request), {.caller = {.local = true}}, stopping);
+    const Result<void> admitted = gate.admit(exchange, right_for(exchange.request()));
+    user = gate.user_of(exchange.caller());
+    return admitted;
+  }
+
+  Router router;
+  ServiceContext node{.router = router, .facts = {}, .address_of = {}};
+  const Gate gate{node};
+  const std::atomic<bool> stopping = false;
+  // Of the last request.
+  std::string user;
+};
+
+TEST_F(GateTest, WithUsersEveryAddressButThreeNeedsALogin) {
+  add_ada();
+  int open = 0;
+  for (const Route& route : routes()) {
+    SCOPED_TRACE(route.path);
+    EXPECT_TRUE(admit(route, kAda));
+    EXPECT_EQ(user, "ada");
+    EXPECT_TRUE(admit(route, "Bearer secret"));
+    EXPECT_EQ(user, "ada");
+    if (admit(route, "")) {
+      EXPECT_TRUE(route.path == "/" || route.path == "/livez" || route.path == "/readyz");
+      ++open;
+      // Nor do strangers fill the memory there.
+      const auto body = admit(route, "", "content-length");
+      ASSERT_FALSE(body);
+      EXPECT_EQ(status_of(body.error()), 401U);
+      continue;
+    }
+    constexpr std::array<std::string_view, 8> kWrong = {
+        "", kEve, kOldKey, "Bearer other", "Bearer", "Basic ???", "Basic YWRh", "Digest ada"};
+    for (const std::string_view wrong : kWrong) {
+      const auto refused = admit(route, wrong);
+      ASSERT_FALSE(refused) << wrong;
+      EXPECT_EQ(status_of(refused.error()), 401U);
+      EXPECT_EQ(user, "__anybody");
+    }
+  }
+  EXPECT_EQ(open, 3);
+  EXPECT_THAT(reply_to(admit(routes()[1], "").error()).headers.front().first, "WWW-Authenticate");
+}
+
+TEST_F(GateTest, WithoutUsersAProxyIsRefused) {
+  const Route& append = routes()[1];
+  EXPECT_TRUE(admit(append, ""));
+  for (const std::string_view header : {"via", "forwarded", "x-forwarded-for"}) {
+    const auto refused = admit(append, "", header);
+    ASSERT_FALSE(refused) << header;
+    EXPECT_THAT(refused.error().message(), HasSubstr("Add a user first"));
+  }
+  // Grafana, which a browser on this machine uses.
+  EXPECT_TRUE(admit(append, "", "x-forwarded-for", "127.0.0.1, ::1"));
+  EXPECT_FALSE(admit(append, "", "x-forwarded-for", "127.0.0.1, 10.0.0.7"));
+  add_ada();
+  EXPECT_TRUE(admit(append, kAda, "via"));
+}
+
+TEST_F(GateTest, WhereOtherMachinesConnectNobodyIsLetInWithoutUsers) {
+  node.access.reachable = true;
+  EXPECT_FALSE(admit(routes()[1], ""));
+  node.access.insecure = true;
+  EXPECT_TRUE(admit(routes()[1], "", "via"));
+}
+
+TEST(Readiness, FailsWhenTheStateIsTenSecondsOld) {
+  using Detail = Readiness::Detail;
+  const auto asked = Readiness::Clock::now();
+  Readiness readiness;
+  EXPECT_EQ(readiness.report(Detail::kNone, asked).status, 503U);
+  wire::RoutingReply routing;
+  routing.set_meta_leader("node:7400");
+  wire::StatReply stat;
+  stat.add_groups();
+  readiness.update(routing, stat, asked);
+  EXPECT_EQ(readiness.report(Detail::kAll, asked + std::chrono::seconds(9)).body,
+            "group 0: ok\nready\n");
+  EXPECT_EQ(readiness.report(Detail::kNone, asked + std::chrono::seconds(10)).status, 503U);
+  readiness.update({}, stat, asked);
+  EXPECT_EQ(readiness.report(Detail::kFailures, asked).body, "group 0: has no leader\nnot ready\n");
+  EXPECT_EQ(readiness.report(Detail::kNone, asked).body, "not ready\n");
+}
+
+}  // namespace
+}  // namespace lignum::server::http

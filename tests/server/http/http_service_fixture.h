@@ -1,0 +1,68 @@
+#pragma once
+
+// A whole node in the test's process, asked over HTTP.
+
+#include <gtest/gtest.h>
+#include <stdlib.h>
+
+#include <cstddef>
+#include <filesystem>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "server/app/app.h"
+#include "server/settings/options.h"
+#include "tests/server/http/http_client.h"
+
+namespace lignum::server::http {
+
+inline constexpr std::string_view kJson = "Content-Type: application/json\r\n";
+inline constexpr std::string_view kLines = "Content-Type: application/x-ndjson\r\n";
+inline constexpr std::string_view kEvents = "Accept: text/event-stream\r\n";
+inline constexpr const char* kRecords = "/v1/streams/app/records";
+
+inline std::size_t count(std::string_view text, std::string_view part) {
+  std::size_t times = 0;
+  for (std::size_t at = text.find(part); at != std::string_view::npos;
+       at = text.find(part, at + 1)) {
+    ++times;
+  }
+  return times;
+}
+
+class HttpServiceTest : public ::testing::Test {
+ protected:
+  HttpServiceTest() {
+    std::string pattern = (std::filesystem::temp_directory_path() / "lignum-http-XXXXXX").string();
+    directory = ::mkdtemp(pattern.data());
+    start("error");
+  }
+  void start(const std::string& log_level) {
+    app.reset();
+    Settings settings;
+    settings.options.listen = "127.0.0.1:0";
+    settings.options.http = "127.0.0.1:0";
+    settings.options.data = directory + "/data";
+    settings.options.groups = 2;
+    settings.options.lanes = 2;
+    settings.options.log_level = log_level;
+    app = std::make_unique<App>(settings);
+    const auto started = app->start();
+    EXPECT_TRUE(started) << started.error().message();
+  }
+  ~HttpServiceTest() override {
+    app.reset();
+    std::filesystem::remove_all(directory);
+  }
+
+  [[nodiscard]] HttpReply call(std::string_view method, std::string_view target,
+                               std::string_view body = {}, std::string_view head = {}) const {
+    return HttpClient(app->http_port()).call(method, target, body, head);
+  }
+
+  std::string directory;
+  std::unique_ptr<App> app;
+};
+
+}  // namespace lignum::server::http

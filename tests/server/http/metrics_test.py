@@ -1,0 +1,70 @@
+#!/usr/bin/env -S python3 -B
+"""Compares the metrics of a node with what the documents, the alerts and the dashboard say of them.
+
+    tests/server/http/metrics_test.py build/dev/bin
+"""
+
+import json
+import pathlib
+import re
+import sys
+import tempfile
+
+from node import Node
+
+ROOT = pathlib.Path(__file__).parents[3]
+OPERATING = ROOT / "docs/operating"
+DEPLOY = ROOT / "server/deploy"
+
+
+def metrics_of(programs):
+    """The name and type of each metric."""
+    with tempfile.TemporaryDirectory() as folder:
+        node = Node(programs, pathlib.Path(folder))
+        try:
+            return dict(re.findall(r"^# TYPE lignum_(\w+) (\w+)$", node.request("/metrics"), re.M))
+        finally:
+            node.stop()
+
+
+def names_in(text):
+    names = re.findall(r"\blignum_(\w+)", text)
+    return {re.sub("_duration_seconds_(bucket|count|sum)$", "_duration_seconds", name) for name in names}
+
+
+def heading_link(heading):
+    """The link to a heading, as GitHub makes it."""
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
+
+
+def wrong_pages(alerts):
+    """The links of alerts that lead nowhere."""
+    for link in re.findall(r"^ +page: (\S+)$", alerts, re.M):
+        path, _, wanted = link.partition("#")
+        page = ROOT / path
+        headings = re.findall(r"^#+ (.*)$", page.read_text(), re.M) if page.exists() else []
+        if not headings or (wanted and wanted not in map(heading_link, headings)):
+            yield f"alerts.yml: there is no {link}"
+
+
+def main():
+    metrics = metrics_of(sys.argv[1])
+    page = (OPERATING / "metrics.md").read_text()
+    described = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", page, re.M))
+    findings = [f"metrics.md: {name} is a {metrics.get(name)}, not a {described.get(name)}"
+                for name in sorted(metrics.keys() | described.keys())
+                if metrics.get(name) != described.get(name)]
+    dashboard = json.loads((DEPLOY / "grafana/lignum.json").read_text())
+    queries = " ".join(target["expr"] for panel in dashboard["panels"]
+                       for target in panel.get("targets", []))
+    alerts = (DEPLOY / "prometheus/alerts.yml").read_text()
+    for place, text in [("lignum.json", queries), ("alerts.yml", alerts), ("metrics.md", page)]:
+        findings += [f"{place}: there is no metric lignum_{name}"
+                     for name in sorted(names_in(text) - metrics.keys())]
+    findings += wrong_pages(alerts)
+    print(*findings, f"{len(metrics)} metrics, {len(findings)} findings", sep="\n")
+    return 1 if findings or not metrics else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,589 @@
+#!/usr/bin/env -S python3 -B
+"""Uses the web page in a browser, with a mouse, a keyboard and a finger.
+
+    tests/server/http/page_test.py build/dev/bin [NAME_OF_A_CHECK ...]
+
+Needs Chromium; without it nothing is tested.
+"""
+
+import csv
+import io
+import json
+import pathlib
+import shutil
+import sys
+import tempfile
+import time
+import urllib.parse
+
+from browser import Browser
+from node import Node
+
+ERROR = {"level": "error", "msg": "request failed", "time": "2026-12-01T10:00:00Z",
+         "request_id": "7f3a91c2", "exception.stacktrace": "Traceback\n" + 40 * "  in f\n" + "KeyError: 'id'"}
+DONE = {"level": "info", "msg": "request done", "time": "2026-12-01T10:00:01Z", "request_id": "0b1c22d9"}
+PAST = "&since=2026-12-01T09:00:00Z&until=2026-12-01T11:00:00Z"
+
+# What the page is opened with, and patterns for the text that it shows or does not show.
+VIEWS = [
+    ("a word in a field", f"#streams=shop&q=7f3a91c2{PAST}",
+     ["request failed", "request_id=7f3a91c2"], ["request done"]),
+    ("a word far behind in a field", f"#streams=shop&q=KeyError{PAST}",
+     [r"exception\.stacktrace=….*KeyError: 'id'"], ["request done"]),
+    ("a stream", f"#streams=shop{PAST}", ["request failed"], ["Search all records"]),
+    ("a field that no record has", f"#streams=shop&q=requestid%3D7{PAST}",
+     ["no record has a field 'requestid'; did you mean 'request_id'"], ["request failed"]),
+    ("an id where the name of a stream belongs", "#streams=7f3a91c2",
+     ["There is no stream 7f3a91c2 yet", "Search all records for 7f3a91c2"], []),
+    ("a text that no stream can be called", "#streams=ada%40example.org",
+     ["Search all records for ada@example.org"], []),
+    # Lines of a file are appended together.
+    ("a link to one of many records with one time", "#streams=lines&at=lines/0/1499",
+     ["offset 1,499", "line 1500 "], []),
+]
+
+# More than the page loads at once, so the numbers must come from the server. The host "old" is only
+# in the last records, which are not loaded.
+WEB = [{"time": f"2026-12-01T10:{n // 60:02}:{n % 60:02}Z", "level": "error" if n % 10 == 0 else "info",
+        "msg": f"request {n}", "host": "old" if n >= 1140 else "web2" if n % 3 == 0 else "web1",
+        "status": 500 if n % 10 == 0 else 200, "zone": f"z{n % 12}", "method": ["GET", "PUT"][n % 2],
+        "app": "web", "trace": f"{n // 4 * 0x9e3779b97f4a7c15:032x}"} for n in range(1200)]
+ODD_VALUES = ["a*b", "axb", "A*B", "a*", "two words", 'say "hi"', "back\\slash\\", "\\*\"", "<img src=x>",
+              "größe 日本", "", "OR", "1..5", "line\nbreak", "it's (so)", "=1+2", "http://a/b?c=d"]
+ODD = [{"time": "2026-12-01T10:00:00Z", "msg": "odd", "v": value, "my name:": value}
+       for value in ODD_VALUES] + [{"time": "2026-12-01T10:00:00Z", "msg": "no field, but /?v=axb"}]
+NESTED = ['{"msg":"paid","user":{"id":12345678901234567891},"tags":["a","b"]}',
+          '{"msg":"left","user":{"id":7},"tags":["b"]}']
+
+# Runs before the page. It notes errors and the requests for values, and can hold these back.
+SPY = """
+  window.spy = {errors: [], asked: [], running: 0, most: 0, gate: null};
+  addEventListener('error', event => spy.errors.push(event.message));
+  addEventListener('unhandledrejection', event => spy.errors.push(String(event.reason)));
+  const realFetch = fetch;
+  window.fetch = async (path, options) => {
+    const given = new URL(path, location).searchParams;
+    if (!given.has('by') || !path.includes('/counts') || given.has('step')) {
+      return realFetch(path, options);
+    }
+    spy.asked.push({by: given.get('by'), signal: options.signal});
+    spy.most = Math.max(spy.most, ++spy.running);
+    try {
+      await spy.gate;
+      return await realFetch(path, options);
+    } finally {
+      --spy.running;
+    }
+  };
+  window.texts = selector => [...document.querySelectorAll(selector)]
+    .filter(element => element.checkVisibility({visibilityProperty: true}))
+    .map(element => element.innerText.replace(/\\s+/g, ' ').trim());
+"""
+
+
+class Finding(Exception):
+    pass
+
+
+class Page(Browser):
+    """The page of a node."""
+
+    def __init__(self, program, node, downloads):
+        super().__init__(program, "about:blank")
+        self.node = node
+        self.downloads = downloads
+        self.call("Page.enable")
+        self.call("Page.addScriptToEvaluateOnNewDocument", source=SPY)
+        self.call("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
+        self.call("Emulation.setFocusEmulationEnabled", enabled=True)
+        self.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
+
+    def show(self, view):
+        self.open(f"{self.node.address}/{view}")
+
+    def expect(self, expression, value=True):
+        """Waits until a JavaScript expression has this value."""
+        wanted = f"JSON.stringify({json.dumps(value)})"
+        if not self.wait_until(f"JSON.stringify({expression}) === {wanted}", 15):
+            raise Finding(f"{expression} is {self.run(expression)!r}, not {value!r}")
+
+    def click(self, selector):
+        """Waits first until nothing is being loaded that could move the element."""
+        self.expect("!!streams && !isStale && !isDrawing && ![reach.top, reach.bottom].includes('busy')")
+        self.expect_texts("[aria-busy=true]", [])
+        super().click(selector)
+
+    def expect_texts(self, selector, texts):
+        self.expect(f"texts({json.dumps(selector)})", texts)
+
+    def expect_filter(self, query):
+        self.expect("[$('filter').value.trim(), state.query]", [query, query])
+
+    def expect_records(self, count):
+        self.expect("reach.bottom === 'end' && loadedRecords().length", count)
+
+    def open_field(self, name):
+        head = f"{field(name)} [aria-expanded]"
+        self.expect(f"!!document.querySelector({json.dumps(head)})")
+        if not self.run(f"isOpen({json.dumps(name)})"):
+            self.click(head)
+
+    def download(self, form):
+        self.click("#download-button")
+        self.click(f"#formats [value={form}]")
+        deadline = time.monotonic() + 60
+        while not (files := [file for file in self.downloads.glob(f"*.{form}") if file.stat().st_size]):
+            if time.monotonic() > deadline:
+                raise Finding(f"no {form} file is downloaded")
+            time.sleep(0.03)
+        text = files[0].read_bytes().decode("utf-8-sig")
+        files[0].unlink()
+        return text
+
+
+def field(name):
+    return f"#fields [data-field={json.dumps(name)}]"
+
+
+def values(name):
+    return f"{field(name)} [data-action=only]"
+
+
+def expect_equal(found, wanted):
+    if found != wanted:
+        raise Finding(f"found {found!r}, not {wanted!r}")
+
+
+def append(node, stream, records):
+    node.request(f"/v1/streams/{stream}/records?key=one", json.dumps(records).encode(),
+                 {"Content-Type": "application/json"})
+
+
+def check_views(page):
+    shard = json.loads(page.node.request("/v1/streams/lines/records?limit=1"))["shard"]
+    for _, view, shown, missing in VIEWS:
+        page.show(view.replace("lines/0/", f"lines/{shard}/"))
+        for part in shown + missing:
+            page.expect(f"RegExp({json.dumps(part)}).test(texts('body')[0])", part in shown)
+
+
+def check_order_by_event_time(page):
+    """The backlog of an agent arrives late. A page of records ends within one second."""
+    for host in "ba":
+        append(page.node, "backlog", [{"time": f"2026-12-01T10:00:{n // 70:02}Z", "msg": f"{n // 70} {host}{n:03}"}
+                                      for n in range(420)])
+    page.show(f"#streams=backlog{PAST}")
+    page.expect("loadedRecords()[70]?.msg", "1 b070")
+    page.click("#when")
+    page.click("#order [value=event-time]")
+    page.expect("loadedRecords()[70]?.msg", "0 a000")
+    page.expect("location.hash.includes('order=event-time')")
+    wanted = [f"{second} {host}{n:03}" for second in range(6) for host in "ba" for n in range(70 * second, 70 * second + 70)]
+    page.expect("(readNewer(), reach.bottom)", "end")
+    page.expect("loadedRecords().map(record => record.msg)", wanted)
+    page.show("#streams=backlog")
+    page.click("#when")
+    page.click("#order [value=event-time]")
+    page.expect("[isLive(), isByEventTime()]", [False, True])
+
+
+def check_values(page):
+    page.show(f"#streams=web{PAST}")
+    page.open_field("status")
+    page.expect_texts(values("host"), ["web1 760 63%", "web2 380 32%", "old 60 5%"])
+    page.click(f"{field('host')} .value:nth-child(1) [data-action=not]")
+    page.expect_filter("host!=web1")
+    page.expect_texts(values("status"), ["200 396 90%", "500 44 10%"])
+    page.click(f"{field('status')} .value:nth-child(2) [data-action=only]")
+    page.expect_filter("host!=web1 status=500")
+    page.expect_records(44)
+    page.click(f"{field('status')} [data-action=only][aria-pressed=true]")
+    page.expect_filter("host!=web1")
+
+    page.show("#streams=web&since=2026-12-01T10:00:00Z&until=2026-12-01T10:00:30Z")
+    page.expect_texts(values("host"), ["web1 20 67%", "web2 10 33%"])
+
+
+def check_click_narrows_any_filter(page):
+    for query, wanted in [("host=web*", "host=web* AND host=web1"),
+                          ("host=web1 OR status=500", "(host=web1 OR status=500) AND host=web1")]:
+        page.show(f"#streams=web{PAST}")
+        page.run(f"go({{query: '{query}'}})")
+        page.open_field("host")
+        page.expect(f"texts({json.dumps(values('host'))})[0]?.startsWith('web1 760')")
+        page.click(values("host"))
+        page.expect_filter(wanted)
+        page.expect_texts(values("host"), ["web1 760 100%"])
+
+
+def check_odd_values(page):
+    """Each value is in one record. Its filter finds only this one, and its opposite all others."""
+    page.show(f"#streams=odd{PAST}")
+    for name in ("v", "my name:"):
+        page.open_field(name)
+        page.expect(f"texts({json.dumps(field(name) + ' .share')}).length", 5)
+        page.click(f"{field(name)} p button")
+        page.expect(f"texts({json.dumps(values(name))}).length", len(ODD))
+        found = page.run(f"""Promise.all(
+          [...document.querySelectorAll({json.dumps(field(name) + ' .value button')})].map(async button => {{
+            const query = button.title.replace(/^\\w+ these: /, '');
+            const {{records}} = await (await get(pathOf('odd', 'counts', {{query}}))).json();
+            return [query, records, button.dataset.action];
+          }}))""")
+        expect_equal(len(found), 2 * len(ODD))
+        for query, records, action in found:
+            expect_equal((query, records), (query, 1 if action == "only" else len(ODD) - 1))
+    page.expect("document.images.length", 0)
+
+
+def check_json_messages(page):
+    page.show("#streams=nested")
+    page.expect_texts("#rows .msg", ["paid", "left"])
+    page.open_field("tags")
+    page.expect_texts(values("tags"), ["b 2 100%", "a 1 50%"])
+    page.click("#rows .row")
+    page.click("#detail [data-field='user.id'] [data-action=only]")
+    page.expect_filter("user.id=12345678901234567891")
+    page.expect_texts("#rows .msg", ["paid"])
+
+
+def check_ids_are_not_counted_unasked(page):
+    page.show(f"#streams=web{PAST}")
+    page.open_field("trace")
+    page.expect_texts(f"{field('trace')} p:first-child", ["Counted in 500 loaded records only. Count all"])
+    page.click("#filter")
+    page.type("trace=")
+    page.expect("texts('#suggestions li').length > 0")
+    page.expect("spy.asked.map(({by}) => by).filter(by => !isOpen(by) || by === 'trace')", [])
+    page.run("$('filter').value = ''; $('filter').blur()")
+    page.click(f"{field('trace')} p:first-child button")
+    page.expect_texts(f"{field('trace')} p", ["1,180 with other values More"])
+
+
+def check_slow_counts(page):
+    page.show(f"#streams=web{PAST}")
+    page.open_field("zone")
+    page.expect("texts('#fields .share').length", 12)
+    page.run("spy.asked = []; spy.gate = new Promise(open => spy.open = open); go({query: 'status=500'})")
+    page.expect_records(120)
+    page.expect("[spy.asked.length, texts('#fields .count')]", [2, []])
+    page.run("go({query: 'status=200'})")
+    page.expect("spy.asked.map(({signal}) => signal.aborted)", [True, True])
+    page.run("spy.open()")
+    page.expect_texts(values("method"), ["PUT 600 56%", "GET 480 44%"])
+    page.expect("spy.most", 2)
+
+
+def check_chart(page):
+    page.show(f"#streams=web{PAST}")
+    page.expect_texts("#legend button", ["errors 120", "info 1,080"])
+    page.click(f"{field('zone')} [data-action=chart]")
+    page.expect("[texts('#legend button').slice(7), $('bars').children.length]",
+                [["z5 100", "others 400"], 9])
+    page.run("$('by').value = 'host'; $('by').dispatchEvent(new Event('change'))")
+    page.show(page.run("location.hash"))
+    page.expect_texts("#legend button", ["web1 760", "web2 380", "old 60"])
+    page.click("#legend button:nth-child(3)")
+    page.expect_filter("host=old")
+    page.expect_records(60)
+
+
+def check_words_of_all_scripts_are_highlighted(page):
+    append(page.node, "scripts", [{"time": "2026-12-01T10:00:00Z",
+                                   "msg": "İ订单８８４１２支付 Straße ΟΔΟΣ cafe\u0301 timeout time"}])
+    page.show(f"#streams=scripts&q={urllib.parse.quote('88412 支付 strasse οδος café time')}{PAST}")
+    page.expect("[...CSS.highlights.get('found') || []]"
+                ".map(range => range.startContainer.data.slice(range.startOffset, range.endOffset))",
+                ["８８４１２", "支付", "Straße", "ΟΔΟΣ", "cafe\u0301", "time"])
+
+
+def check_logfmt_pairs_are_fields(page):
+    append(page.node, "pairs", [{"time": "2026-12-01T10:00:00Z", "msg": f'done path="{path}" /?a=1'}
+                                for path in ["/a b", "/a b", "/c"]])
+    page.show(f"#streams=pairs{PAST}")
+    page.open_field("path")
+    page.expect("fieldNames()", ["level", "key", "path"])
+    page.expect_texts(values("path"), ["/a b 2 67%", "/c 1 33%"])
+
+
+def check_bars_are_local_days(page):
+    times = ["2026-10-24T21:59:00Z", "2026-10-24T22:00:00Z", "2026-10-25T22:59:00Z", "2026-10-25T23:00:00Z"]
+    append(page.node, "days", [{"time": time, "msg": "tick"} for time in times])
+    bars = "[...chart.bars].map(([start, bar]) => [isoTime(start).slice(5, 16), sum([...bar.values()])])"
+    page.call("Emulation.setTimezoneOverride", timezoneId="Europe/Berlin")
+    try:
+        page.show("#streams=days&since=2026-08-01T00:00:00Z&until=2026-11-01T00:00:00Z")
+        page.expect(bars, [["10-23T22:00", 1], ["10-24T22:00", 2], ["10-25T23:00", 1]])
+        page.expect("[barEnd(Date.parse('2026-10-24T22:00Z'), day), barStart(Date.parse('2026-10-25T04:00Z'), 6 * hour)]"
+                    ".map(ms => isoTime(ms).slice(5, 16))", ["10-25T23:00", "10-24T22:00"])
+    finally:
+        page.call("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
+    page.show("#streams=days&since=2026-08-02T00:00:00Z&until=2026-11-01T00:00:00Z")
+    page.expect("chart.hasRange && !chart.isBusy")
+    page.run("Intl.DateTimeFormat = () => ({resolvedOptions: () => ({timeZone: 'Not/Installed'})}); readCounts()")
+    page.expect(f"[isZoneUnknown, {bars}]", [True, [["10-24T18:30", 2], ["10-25T18:30", 2]]])
+
+
+def check_approximate_counts_say_so(page):
+    page.show(f"#streams=web&by=host{PAST}")
+    page.expect_texts("#legend button", ["web1 760", "web2 380", "old 60"])
+    # tests/server/http/counts_test.py checks that the server answers like this.
+    page.run("""window.fetch = (real => async (path, options) => !path.includes('/counts') ? real(path, options) :
+        new Response(path.includes('step=') ? '{"complete":false,"error_max":3,"rows":[]}' :
+            '{"value":"a","records":9}\\n{"others":true,"records":5,"error_max":3}'))(fetch);
+        go({query: 'status=500'})""")
+    note = "Approximate: each value may have up to 3 more records"
+    page.expect(f"[$('chart-note').textContent, texts('#fields p').includes('{note}')]", [note, True])
+
+
+def check_an_incomplete_chart_shows_lower_bounds(page):
+    shown = "[texts('#legend button'), $('bars').ariaLabel, $('chart-note').textContent]"
+    page.show(f"#streams=web&by=host{PAST}")
+    page.expect(shown, [["web1 760", "web2 380", "old 60"], "Records over time: 1,200 records", ""])
+    # counts_test.py and search_limits_test.py check that the server answers like this at its limits.
+    page.run("""window.fetch = (real => async (path, options) => {
+          const reply = await real(path, options);
+          return path.includes('step=') ? Response.json({...await reply.json(), complete: false}) : reply;
+        })(fetch);
+        readCounts()""")
+    page.expect(shown, [["web1 ≥ 760", "web2 ≥ 380", "old ≥ 60"], "Records over time: at least 1,200 records",
+                        "There are too many records to count them all"])
+
+
+def check_too_many_fields_are_marked(page):
+    append(page.node, "broad", [{"time": "2026-12-01T10:00:00Z", "msg": " ".join(f"f{n}=1" for n in range(301))}])
+    page.show(f"#streams=broad{PAST}")
+    page.expect_texts("#fields > p", ["At most 300 fields are listed."])
+    page.click("#rows .row")
+    page.expect_texts("#detail-body > p", ["Not shown: 2 more values. The JSON has all."])
+
+
+def check_live_chart(page):
+    append(page.node, "moving", [{"msg": "first", "host": "a"}])
+    page.show("#streams=moving&by=host")
+    page.expect_texts("#legend button", ["a 1"])
+    append(page.node, "moving", [{"msg": "next", "host": "a"}, {"msg": "next", "host": "b"}, {"msg": "last"}])
+    page.expect_texts("#legend button", ["a 2", "b 1", "no host 1"])
+
+
+def check_columns(page):
+    page.show(f"#streams=web&q=%22request+10%22{PAST}")
+    page.click(f"{field('status')} [data-action=columns]")
+    page.click("#view-button")
+    for control in ("#columns [value=host]", "#columns [value=level]", "#rest [value=none]"):
+        page.click(control)
+    for _ in ("as chosen", "as remembered"):
+        page.expect_texts("#heads > *", ["time", "status", "host", "message"])
+        page.expect_texts("#rows :is(.level, .cell, .msg, .fields)", ["500", "web1", "request 10"])
+        page.show(page.run("location.hash"))
+    page.show(f"#streams=web{PAST}")
+    page.click("#view-button")
+    page.click("#rest [value=changing]")
+    page.expect("texts('#rows .fields')[0].match(/\\w+(?==)/g).sort()", ["method", "trace", "zone"])
+
+
+def check_completion(page):
+    page.show(f"#streams=web{PAST}")
+    page.expect("fields.has('host')")
+    page.click("#filter")
+    page.type("request -ho")
+    page.expect_texts("#suggestions code", ["host", "method"])
+    page.press("Tab")
+    page.expect_texts("#suggestions code", ["web1", "web2", "old"])
+    page.type("w")
+    for key in ("ArrowDown", "ArrowDown"):
+        page.press(key)
+    page.expect("$($('filter').getAttribute('aria-activedescendant')).innerText.trim()", "web2")
+    page.press("Enter")
+    page.expect_filter("request -host=web2")
+    page.type("level:>=e")
+    page.click("#suggestions li")
+    page.expect_filter("request -host=web2 level:>=error")
+    # Enter alone takes what is typed.
+    page.type("sta")
+    page.expect("$('filter').ariaExpanded", "true")
+    page.press("Enter")
+    page.expect_filter("request -host=web2 level:>=error sta")
+    page.expect("$('filter').ariaExpanded", "false")
+
+    page.show(f"#streams=odd{PAST}")
+    page.expect("fields.has('v')")
+    page.click("#filter")
+    page.type("my")
+    page.press("Tab")
+    page.type('"say ')
+    page.press("Tab")
+    page.expect_filter('"my name:"="say \\"hi\\""')
+    page.expect_records(1)
+
+
+def check_time_zone(page):
+    page.show(f"#streams=shop{PAST}")
+    page.expect("texts('#rows .time')[0]?.slice(-12)", "15:30:00.000")
+    page.click("#when")
+    page.click("#zone [value=utc]")
+    page.expect("$('since').value", "2026-12-01T09:00")
+    for _ in ("as chosen", "as remembered"):
+        page.expect("texts('#rows .time')[0]?.slice(-12)", "10:00:00.000")
+        page.show(f"#streams=shop{PAST}")
+
+
+def check_downloads(page):
+    page.show(f"#streams=odd{PAST}")
+    page.expect_records(len(ODD))
+    table = list(csv.DictReader(io.StringIO(page.download("csv"), newline="")))
+    expect_equal([row["v"] for row in table], [v.replace("=1", "'=1") for v in ODD_VALUES] + [""])
+    expect_equal(page.download("txt").splitlines()[4],
+                 '2026-12-01T15:30:00.000+05:30 odd odd v="two words" my name:="two words"')
+
+    page.show(f"#streams=web&q=host%3Dweb1{PAST}")
+    page.expect("loadedRecords().length", 500)
+    stored = page.node.request("/v1/streams/web/records?query=host%3Dweb1").splitlines()
+    expect_equal(page.download("ndjson").splitlines(), stored[:500])
+    page.click("#download-button")
+    page.click("#extent [value=time]")
+    page.press("Escape")
+    expect_equal(page.download("ndjson").splitlines(), stored)
+
+
+def download_with_message(page, form):
+    """Returns the lines of the file and the message that the page shows."""
+    lines = page.download(form).splitlines()
+    return lines, page.run("$('toast').textContent")
+
+
+def show_for_download(page, view):
+    """Opens a view and selects all records in its time range for download."""
+    page.show(view + PAST)
+    page.click("#download-button")
+    page.click("#extent [value=time]")
+    page.press("Escape")
+
+
+def check_a_csv_download_of_more_than_300_fields_is_marked(page):
+    for fields, note in (300, ""), (301, " The file has the first 300 fields. NDJSON has all."):
+        append(page.node, f"fields{fields}",
+               [{"time": "2026-12-01T10:00:00Z", "msg": "wide"} | {f"f{n}": 1 for n in range(fields)}])
+        show_for_download(page, f"#streams=fields{fields}")
+        lines, message = download_with_message(page, "csv")
+        expect_equal((lines[0].count(",f"), message), (300, "Downloaded 1 record." + note))
+    for form, last in ("txt", " f300=1"), ("ndjson", "f300"):
+        lines, message = download_with_message(page, form)
+        expect_equal((last in lines[0], message), (True, "Downloaded 1 record."))
+
+    # A file can be beyond both limits. With 100,000 rows of 300 columns it would take too long.
+    page.run("recordsInTime = (real => async signal => ({...await real(signal), isCut: true}))(recordsInTime)")
+    expect_equal(download_with_message(page, "csv")[1],
+                 "The file has only the first 1 record. Select a shorter time. "
+                 "The file has the first 300 fields. NDJSON has all.")
+
+
+def check_a_download_of_more_than_100000_records_is_marked(page):
+    for _ in range(10):
+        page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n" * 10_000)
+    show_for_download(page, "#streams=bulk")
+    lines, message = download_with_message(page, "ndjson")
+    expect_equal((len(lines), message), (100_000, "Downloaded 100,000 records."))
+
+    page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n")
+    # All formats share one read, which takes most of the time.
+    page.run("recordsInTime = ((real, read) => signal => read ??= real(signal))(recordsInTime)")
+    cut = "The file has only the first 100,000 records. Select a shorter time."
+    for form, header in ("ndjson", 0), ("txt", 0), ("csv", 1):
+        lines, message = download_with_message(page, form)
+        expect_equal((len(lines) - header, message), (100_000, cut))
+
+
+def check_queries(page):
+    page.show(f"#streams=web&q=host%3Dold&by=zone{PAST}")
+    page.expect_records(60)
+    page.click("#queries-button")
+    page.click("#save-name")
+    page.type("The old host")
+    page.press("Enter")
+    page.run("go({query: 'level:wran'})")
+    page.expect("$('filter-error').hidden", False)
+    page.run("go({query: 'status=500'})")
+    page.expect_records(120)
+
+    page.show("#streams=shop")
+    page.click("#queries-button")
+    page.expect_texts("#recent li", ["status=500 in web", "host=old in web"])
+    page.click("#saved button")
+    page.expect_records(60)
+    page.expect("$('by').value", "zone")
+    page.click("#queries-button")
+    page.click("#saved [data-action=close]")
+    page.expect_texts("#saved li", [])
+    page.click("#recent li:nth-child(2) button")
+    page.expect_filter("status=500")
+
+
+def check_phone(page):
+    page.resize(360, 740, is_phone=True)
+    page.show(f"#streams=web{PAST}")
+    page.click("#fields-button")
+    page.expect_texts(values("status"), ["200 1,080 90%", "500 120 10%"])
+    page.click(f"{field('status')} .value:nth-child(2) [data-action=only]")
+    page.expect_records(120)
+    page.click("#filter")
+    page.expect("document.activeElement.id", "filter")
+    page.run("$('filter').setSelectionRange(99, 99)")
+    page.type(" host=ol")
+    page.click("#suggestions li")
+    page.expect_records(6)
+    for button, menu in [("when", "times"), ("view-button", "view"), ("download-button", "download"),
+                         ("queries-button", "queries"), ("health", "nodes-box")]:
+        page.click(f"#{button}")
+        page.expect(f"(box => box.width > 0 && box.left >= 0 && box.right <= 360 && box.bottom <= 740)"
+                    f"($('{menu}').getBoundingClientRect())")
+        page.press("Escape")
+    page.click("#rows .row")
+    page.expect("[innerWidth, $('detail').offsetWidth]", [360, 360])
+    page.expect("[...document.querySelectorAll('#detail dd span')].every(span => span.offsetWidth > 200)")
+    page.click("#detail-close")
+    page.expect("$('detail').hidden")
+    page.run("$('login').showModal()")
+    page.expect("$('login').getBoundingClientRect().right < 360")
+
+
+def run_checks(page, names):
+    findings = []
+    for name in names:
+        page.resize(1280, 800)
+        try:
+            globals()[name](page)
+            page.expect("spy.errors", [])
+        except (Finding, RuntimeError) as finding:
+            findings.append(f"{name}: {finding}")
+        page.run("localStorage.clear()")
+    return findings
+
+
+def main():
+    browser = shutil.which("chromium") or shutil.which("google-chrome")
+    if not browser:
+        print("skipped: Chromium is not installed")
+        return 0
+    names = sys.argv[2:] or [name for name in globals() if name.startswith("check_")]
+    with tempfile.TemporaryDirectory() as folder:
+        node = Node(sys.argv[1], pathlib.Path(folder))
+        try:
+            for stream, records in {"shop": [ERROR, DONE], "web": WEB, "odd": ODD}.items():
+                append(node, stream, records)
+            node.request("/v1/streams/nested/records?key=one", "\n".join(NESTED).encode())
+            node.request("/v1/streams/lines/records?key=one",
+                         "".join(f"line {n}\n" for n in range(1, 2001)).encode())
+            page = Page(browser, node, pathlib.Path(folder) / "downloads")
+            try:
+                findings = run_checks(page, names)
+            finally:
+                page.close()
+        finally:
+            node.stop()
+    print(*findings, f"{len(names)} checks, {len(findings)} findings", sep="\n")
+    return 1 if findings else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

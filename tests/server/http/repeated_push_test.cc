@@ -1,0 +1,135 @@
+// Requests of other log systems that are sent again because their answer was lost.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+#include <fmt/format.h>
+#include "net/client/client.h"
+#include "tests/server/http/http_client.h"
+#include "tests/server/http/http_service_fixture.h"
+
+namespace lignum::server::http {
+namespace {
+
+constexpr std::string_view kPush = "/loki/api/v1/push";
+
+class RepeatedPushTest : public HttpServiceTest {
+ protected:
+  void push(const std::string& body) const {
+    const HttpReply reply = call("POST", kPush, body, kJson);
+    EXPECT_EQ(reply.status, 204) << reply.body;
+  }
+  void send(const std::string& body) const {
+    const HttpReply reply = call("POST", "/v1/logs", body, kJson);
+    EXPECT_EQ(reply.status, 200) << reply.body;
+  }
+  [[nodiscard]] std::string records(std::string_view stream) const {
+    return call("GET", fmt::format("/v1/streams/{}/counts", stream)).body;
+  }
+};
+
+std::string lines(std::string_view values, std::string_view app = "shop") {
+  return fmt::format(R"({{"streams":[{{"stream":{{"app":"{}"}},"values":[{}]}}]}})", app, values);
+}
+std::string log(std::string_view time, std::string_view text) {
+  return fmt::format(R"({{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[
+      {{"timeUnixNano":"{}","body":{{"stringValue":"{}"}}}}]}}]}}]}})",
+                     time, text);
+}
+
+TEST_F(RepeatedPushTest, LinesOfLokiAreStoredOnce) {
+  const std::string both = R"(["1797912751000000000","refused"],["1797912751000000000","refused"])";
+  for (int i = 0; i < 3; ++i) push(lines(both));
+  EXPECT_EQ(records("shop"), "{\"records\":2}\n") << "equal lines of one request are two";
+  // Another time, text or label.
+  push(lines(R"(["1797912751000000001","refused"])"));
+  push(lines(R"(["1797912751000000000","accepted"])"));
+  push(R"({"streams":[{"stream":{"app":"shop","host":"a"},
+                       "values":[["1797912751000000000","refused"]]}]})");
+  EXPECT_EQ(records("shop"), "{\"records\":5}\n");
+  // The log remembers it, not the process.
+  start("error");
+  push(lines(both));
+  EXPECT_EQ(records("shop"), "{\"records\":5}\n");
+  // Without a time nobody can tell whether it is a new one.
+  for (int i = 0; i < 2; ++i) push(lines(R"(["0","refused"])"));
+  EXPECT_EQ(records("shop"), "{\"records\":7}\n");
+}
+
+// An agent that was killed reads the end of its file again.
+TEST_F(RepeatedPushTest, LinesThatComeAgainWithNewOnesAreStoredOnce) {
+  constexpr std::string_view kA = R"(["1797912751000000001","a"])";
+  constexpr std::string_view kB = R"(["1797912751000000002","b"])";
+  constexpr std::string_view kC = R"(["1797912751000000003","c"])";
+  push(lines(fmt::format("{},{}", kA, kB)));
+  for (int i = 0; i < 2; ++i) push(lines(fmt::format("{},{}", kB, kC)));
+  push(lines(fmt::format("{},{}", kC, kA)));
+  EXPECT_EQ(records("shop"), "{\"records\":3}\n");
+  push(lines(kA, "other"));
+  EXPECT_EQ(records("other"), "{\"records\":1}\n");
+}
+
+TEST_F(RepeatedPushTest, LinesThatWereDeletedCanBeImportedAgain) {
+  const std::string both = lines(R"(["1797912751000000001","a"],["1797912751000000002","b"])");
+  const std::string more = lines(R"(["1797912751000000002","b"],["1797912751000000003","c"])");
+  push(both);
+  const auto client = Client::connect({.endpoints = {fmt::format("127.0.0.1:{}", app->port())}});
+  ASSERT_TRUE(client) << client.error().message();
+  const auto stream = (*client)->describe_stream("shop");
+  ASSERT_TRUE(stream) << stream.error().message();
+  for (const auto& shard : stream->shards) {
+    ASSERT_TRUE((*client)->trim("shop", shard.number, shard.next));
+  }
+  EXPECT_EQ(records("shop"), "{\"records\":0}\n");
+  push(more);
+  EXPECT_EQ(records("shop"), "{\"records\":2}\n");
+  push(both);
+  EXPECT_EQ(records("shop"), "{\"records\":3}\n");
+  ASSERT_TRUE((*client)->delete_stream("shop"));
+  // The node learns this from its first append, which the client repeats.
+  EXPECT_EQ(call("POST", kPush, both, kJson).status, 503);
+  push(both);
+  EXPECT_EQ(records("shop"), "{\"records\":2}\n");
+}
+
+TEST_F(RepeatedPushTest, RecordsOfOpenTelemetryAreStoredOnce) {
+  for (int i = 0; i < 3; ++i) send(log("1797912751000000001", "refused"));
+  EXPECT_EQ(records("otel"), "{\"records\":1}\n");
+  // Two events in one second.
+  for (int i = 0; i < 2; ++i) send(log("1797912751000000000", "refused"));
+  EXPECT_EQ(records("otel"), "{\"records\":3}\n");
+}
+
+TEST_F(RepeatedPushTest, ARequestOverTheSizeOfABatchIsStoredOnce) {
+  std::string values;
+  for (int i = 0; i < 40; ++i) {
+    values += fmt::format(R"({}["17979127510000000{:02}","{}"])", i == 0 ? "" : ",", i,
+                          std::string(100'000, 'x'));
+  }
+  // Over the size of a record.
+  values += fmt::format(R"(,["1797912751000000099","{}"])", std::string(3'000'000, 'y'));
+  push(lines(values));
+  const std::string once = records("shop");
+  push(lines(values));
+  EXPECT_EQ(records("shop"), once);
+  EXPECT_THAT(call("GET", "/v1/streams/shop/counts?query=-partial_message:*").body,
+              ::testing::HasSubstr(":40}"));
+}
+
+TEST_F(RepeatedPushTest, AnAttemptThatIsStillInProgressIsRecognised) {
+  push(lines(R"(["1797912751000000000","first"])"));
+  std::vector<std::thread> clients;
+  for (int i = 0; i < 8; ++i) {
+    clients.emplace_back([&] { push(lines(R"(["1797912752000000000","second"])")); });
+  }
+  for (std::thread& client : clients) client.join();
+  EXPECT_EQ(records("shop"), "{\"records\":2}\n");
+}
+
+}  // namespace
+}  // namespace lignum::server::http

@@ -1,0 +1,362 @@
+// Fails if a handler allocates memory that it has not charged to its request.
+//
+// This program counts what the HTTP workers and the node's own client allocate. For each hostile
+// request, the peak must not exceed twice the peak of the memory pool plus 1 MiB.
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <sys/prctl.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <ctime>
+#include <filesystem>
+#include <memory>
+#include <new>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "net/wire/budget.h"
+#include "server/access/access_table.h"
+#include "server/app/app.h"
+#include "server/http/request.h"
+#include "server/http/routes.h"
+#include "server/settings/options.h"
+#include "storage/format/compression.h"
+#include "tests/server/http/bodies.h"
+#include "tests/server/http/http_client.h"
+
+namespace {
+
+std::atomic<std::int64_t> live_bytes = 0;
+std::atomic<std::int64_t> peak_bytes = 0;
+
+// Precedes each block. A block may be freed by another thread.
+struct alignas(std::max_align_t) BlockHeader {
+  std::int64_t counted = 0;
+};
+
+bool serves_requests() {
+  std::array<char, 16> name{};
+  ::prctl(PR_GET_NAME, name.data());
+  const std::string_view text(name.data());
+  return text == "http-worker" || text == "lignum-client";
+}
+
+void* allocate(std::size_t bytes) noexcept {
+  thread_local const bool kCounts = serves_requests();
+  void* const block = std::malloc(sizeof(BlockHeader) + bytes);
+  if (block == nullptr) return nullptr;
+  auto* const header =
+      new (block) BlockHeader{.counted = kCounts ? static_cast<std::int64_t>(bytes) : 0};
+  const std::int64_t live = live_bytes += header->counted;
+  for (std::int64_t peak = peak_bytes; live > peak;) peak_bytes.compare_exchange_weak(peak, live);
+  return header + 1;
+}
+
+void release(void* memory) noexcept {
+  if (memory == nullptr) return;
+  BlockHeader* const header = static_cast<BlockHeader*>(memory) - 1;
+  live_bytes -= header->counted;
+  std::free(header);
+}
+
+}  // namespace
+
+void* operator new(std::size_t bytes) {
+  if (void* const memory = allocate(bytes)) return memory;
+  throw std::bad_alloc();
+}
+void* operator new(std::size_t bytes, const std::nothrow_t& /*tag*/) noexcept {
+  return allocate(bytes);
+}
+void operator delete(void* memory) noexcept { release(memory); }
+void operator delete(void* memory, std::size_t /*bytes*/) noexcept { release(memory); }
+
+namespace lignum::server::http {
+namespace {
+
+constexpr std::size_t kKiB = 1024;
+constexpr std::size_t kMiB = kKiB * kKiB;
+constexpr std::string_view kJsonType = "Content-Type: application/json\r\n";
+constexpr std::string_view kProtobufType = "Content-Type: application/x-protobuf\r\n";
+constexpr std::string_view kGzipped = "Content-Encoding: gzip\r\n";
+
+std::string repeated(std::string_view text, std::size_t times) {
+  std::string out;
+  for (std::size_t i = 0; i < times; ++i) out += text;
+  return out;
+}
+
+// `pattern` with 0, 1, ... in place of its {0}.
+std::string numbered(std::string_view pattern, std::size_t times) {
+  std::string out;
+  for (std::size_t i = 0; i < times; ++i) out += fmt::format(fmt::runtime(pattern), i);
+  return out;
+}
+
+std::string packed(Codec codec, std::string_view text) {
+  const auto bytes = compress(codec, std::as_bytes(std::span(text))).value();
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+std::string escaped(std::string_view text) {
+  std::string out;
+  for (const char c : text) out += fmt::format("%{:02X}", static_cast<unsigned char>(c));
+  return out;
+}
+
+struct Attack {
+  std::string name;
+  std::string target;
+  // 413 if the request cannot fit. Any other status shows that it was not refused by mistake.
+  int status = 200;
+  std::string body = {};
+  std::string head = {};
+  std::string method = body.empty() ? "GET" : "POST";
+};
+
+Attack logql(std::string name, std::string_view query, int status = 200,
+             std::string_view endpoint = "query_range?limit=5000&") {
+  return {.name = std::move(name),
+          .target = fmt::format("/loki/api/v1/{}query={}", endpoint, escaped(query)),
+          .status = status};
+}
+
+std::vector<Attack> appends() {
+  const std::string records = "/v1/streams/sink/records";
+  const std::string json(kJsonType);
+  const std::string gzip(kGzipped);
+  const std::string lines = packed(Codec::kGzip, repeated("a\n", 70'000));
+  return {
+      {"a field in every record", records + "?field=f=" + repeated("x", 60'000), 413, lines, gzip},
+      {"a key in every record", records + "?key=" + repeated("x", 60'000), 413, lines, gzip},
+      {"short lines", records, 200, lines, gzip},
+      {"empty lines", records, 413, packed(Codec::kGzip, repeated("\n", 4 * kMiB)), gzip},
+      {"a zstd bomb", records, 413, packed(Codec::kZstd, std::string(60 * kMiB, 'x')),
+       "Content-Encoding: zstd\r\n"},
+      {"one long line", records, 200, packed(Codec::kGzip, std::string(3 * kMiB, 'x')), gzip},
+      {"many JSON items", records, 413, "[" + repeated("0,", kMiB) + "0]", json},
+      {"a JSON list", records, 413, R"({"a":[)" + repeated("0,", kMiB) + "0]}", json},
+      {"JSON members", records, 200, "{" + repeated(R"("":0,)", 50'000) + R"("":0})", json},
+      {"logfmt pairs", records, 200, repeated("a= ", 100'000)},
+      {"a producer", "/v1/producers", 200, " "},
+      {"settings", "/v1/streams/other", 400, "[" + repeated("0,", 30'000) + "0]", json, "PUT"},
+  };
+}
+
+std::vector<Attack> pushes() {
+  const std::string loki = "/loki/api/v1/push";
+  const std::string json(kJsonType);
+  const std::string protobuf(kProtobufType);
+  const auto resource = [](const std::string& value) {
+    return field(1, field(1, field(1, "k") + field(2, value)));
+  };
+  const auto logs = [](const std::string& records) { return field(1, field(2, records)); };
+  std::string damaged = field(1, std::string(100 * kKiB, '\1'));
+  for (int i = 0; i < 30; ++i) damaged = field(5, field(1, damaged) + "\xFF");
+  const std::string stream = R"({"streams":[{"stream":{"app":"sink",)";
+  return {
+      {"a resource in every record", "/v1/logs", 413,
+       field(1, resource(field(1, std::string(500'000, 'x'))) +
+                    field(2, repeated(field(2, ""), 1000))),
+       protobuf},
+      {"empty log records", "/v1/logs", 200, logs(repeated(field(2, ""), 50'000)), protobuf},
+      {"empty attributes", "/otlp/v1/logs", 413, logs(field(2, repeated(field(6, ""), kMiB))),
+       protobuf},
+      {"nested damaged values", "/v1/logs", 200, logs(field(2, field(5, damaged))), protobuf},
+      {"a JSON list", "/v1/logs", 413, R"({"a":[)" + repeated("0,", 2 * kMiB) + "0]}", json},
+      {"many names", "/v1/logs", 400, "{" + numbered(R"("{0}":0,)", 100'000) + R"("":0})", json},
+      {"a label in every line", loki, 413,
+       stream + R"("k":")" + std::string(500'000, 'x') + R"("},"values":[)" +
+           repeated(R"(["1",""],)", 1000) + R"(["1",""]]}]})",
+       json},
+      {"many lines", "/api/prom/push", 204,
+       stream + R"("k":"v"},"values":[)" + numbered(R"(["1700000000000{0:06}","a"],)", 20'000) +
+           R"(["1",""]]}]})",
+       json},
+      {"empty entries", loki, 413, packed(Codec::kSnappy, field(1, repeated(field(2, ""), kMiB))),
+       protobuf},
+      {"JSON in a line", loki, 413,
+       packed(Codec::kSnappy,
+              field(1, field(2, field(2, R"({"a":[)" + repeated("0,", 2 * kMiB) + "0]}")))),
+       protobuf},
+  };
+}
+
+std::vector<Attack> native_reads() {
+  const std::string patterns = escaped(numbered(R"(~"\\pL{{10}}{0}" )", 20));
+  return {
+      {"large records", "/v1/streams/large/records"},
+      {"backwards", "/v1/streams/large/records?reverse"},
+      {"by event time", "/v1/streams/distinct/records?order=event-time"},
+      {"escaped records", "/v1/streams/binary/records"},
+      {"the last records", "/v1/streams/distinct/records?last=1000000"},
+      {"many shards", "/v1/streams/wide*/records"},
+      {"many patterns", "/v1/streams/small/records?query=" + patterns},
+      {"many values", "/v1/streams/distinct/counts?by=id"},
+      {"long values", "/v1/streams/large/counts?by=blob&step=1s"},
+      {"a name in every row", "/v1/streams/distinct/counts?by=id," + repeated("x", 10'000), 413},
+      {"a hint", "/v1/streams/large/hint?query=a:b"},
+      {"the list", "/v1/streams?counters"},
+      {"a description", "/v1/streams/wide"},
+      {"the cluster", "/v1/cluster"},
+      {"the metrics", "/metrics"},
+  };
+}
+
+std::vector<Attack> loki_reads() {
+  const std::string small = R"({stream="small"})";
+  const std::string large = R"({stream="large"})";
+  const std::string distinct = R"({stream="distinct"})";
+  const std::string grown = small + R"( | label_format a="xxxxxxxxxxxxxxxx")" +
+                            repeated(R"( | label_format a="{{.a}}{{.a}}{{.a}}{{.a}}")", 8);
+  const std::time_t now = std::time(nullptr);
+  const std::string nested = repeated(R"((printf "%s%s" (repeat 100 (repeat 10000 "x")) )", 20);
+  return {
+      logql("labels that grow", grown + R"( | line_format "{{.a}}")", 413),
+      logql("nested calls",
+            small + " | line_format `{{len " + nested + R"("")" + repeated(")", 20) + "}}`", 413,
+            "query_range?limit=1&"),
+      logql("a line in many labels", large + " | logfmt " + numbered("a{0}=\"m\",", 500) + "b",
+            413),
+      logql("a long JSON path", R"({stream="nested"} | json)", 413),
+      logql("many expressions", small + " | decolorize" + repeated(R"( |~ `\pL{10}`)", 500), 413),
+      logql("many groups", small + " | regexp `(?P<a>)" + repeated("(x?)", 3000) + "`", 413),
+      logql("escaped lines", R"({stream="binary"})"),
+      logql("many lines", distinct),
+      logql("many series", "count_over_time(" + distinct + "[1h])", 413,
+            fmt::format("query_range?step=1&start={}&end={}&", now, now + 1000)),
+      logql("long numbers", "sum by (id) (count_over_time(" + distinct + "[1h])) * 1e300", 200,
+            "query?"),
+      logql("many constants", repeated("vector(1) + (", 25) + "vector(1)" + repeated(")", 25), 200,
+            "query_range?step=0.4&"),
+      logql("labels", distinct + " | json", 200, "labels?"),
+      logql("labels", small, 200, "label?"),
+      logql("values", distinct, 200, "label/id/values?"),
+      logql("series", distinct, 200, "series?"),
+      logql("sizes", large, 200, "index/stats?"),
+      logql("volumes", distinct, 200, "index/volume?targetLabels=id&"),
+      logql("volumes", large, 200, "index/volume_range?targetLabels=blob&"),
+      logql("detected labels", large, 200, "detected_labels?"),
+      logql("detected fields", large, 200, "detected_fields?"),
+      logql("detected values", distinct, 200, "detected_field/id/values?line_limit=5000&"),
+      logql("a tail", grown, 413, "tail?"),
+      logql("patterns", small, 404, "patterns?"),
+      {"the version", "/loki/api/v1/status/buildinfo"},
+      {"a large form", "/loki/api/v1/query", 413, repeated("a&", kMiB)},
+  };
+}
+
+class RequestMemory : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    std::string pattern = (std::filesystem::temp_directory_path() / "lignum-http-XXXXXX").string();
+    directory_ = ::mkdtemp(pattern.data());
+    Settings settings;
+    settings.options.listen = "127.0.0.1:0";
+    settings.options.http = "127.0.0.1:0";
+    settings.options.data = directory_ + "/data";
+    settings.options.groups = 2;
+    settings.options.lanes = 2;
+    settings.options.log_level = "error";
+    settings.options.memory_max = 160 * kMiB;
+    app_ = std::make_unique<App>(settings);
+    ASSERT_TRUE(app_->start());
+  }
+  void TearDown() override {
+    app_.reset();
+    std::filesystem::remove_all(directory_);
+  }
+
+  HttpReply call(const Attack& attack) const {
+    return HttpClient(app_->http_port())
+        .call(attack.method, attack.target, attack.body, attack.head);
+  }
+
+  void append(const std::string& target, const std::string& body,
+              std::string_view head = {}) const {
+    const HttpReply reply = call(
+        {.name = {}, .target = "/v1/streams/" + target, .body = body, .head = std::string(head)});
+    ASSERT_EQ(reply.status, 200) << reply.body;
+  }
+
+  void add_records() const {
+    append("small/records", repeated("x\n", 100));
+    append("distinct/records", numbered(R"({{"msg":"a","id":"{0}"}})", 10'000), kJsonType);
+    append("binary/records", repeated(std::string(500'000, '\1') + "\n", 2));
+    append("nested/records",
+           "{\"" + std::string(100'000, 'k') + "\":{" + numbered(R"("{0}":0,)", 2000) + "\"\":0}}");
+    for (int i = 0; i < 12; ++i) {
+      append(fmt::format("large/records?field=blob={}{}", i, std::string(50'000, 'b')),
+             "m=" + std::string(400'000, 'x'));
+    }
+    ASSERT_EQ(call({"", "/v1/streams/wide", 200, R"({"shards":1024})", "", "PUT"}).status, 200);
+  }
+
+  // Returns the largest number of bytes that a request has allocated.
+  std::int64_t run(const std::vector<Attack>& attacks) const {
+    const net::Budget& pool = app_->budgets().memory;
+    std::int64_t largest = 0;
+    for (const Attack& attack : attacks) {
+      SCOPED_TRACE(attack.name);
+      static_cast<void>(pool.take_peak());
+      const std::int64_t before = live_bytes;
+      peak_bytes = before;
+      const HttpReply reply = call(attack);
+      const std::int64_t allocated = peak_bytes - before;
+      EXPECT_LE(allocated, static_cast<std::int64_t>(2 * pool.take_peak() + kMiB));
+      // The previous request may not have returned its grant yet; then 413 becomes 429.
+      const int status = reply.status == 429 ? 413 : reply.status;
+      EXPECT_EQ(status, attack.status) << reply.body.substr(0, 300);
+      EXPECT_TRUE(reply.whole);
+      largest = std::max(largest, allocated);
+    }
+    return largest;
+  }
+
+ private:
+  std::string directory_;
+  std::unique_ptr<App> app_;
+};
+
+// The comparisons with 8 MiB show that the allocations are really counted.
+constexpr std::int64_t kCountedMin = 8 * kMiB;
+
+TEST_F(RequestMemory, AppendsAreCharged) { EXPECT_GT(run(appends()), kCountedMin); }
+
+TEST_F(RequestMemory, PushesAreCharged) { EXPECT_GT(run(pushes()), kCountedMin); }
+
+TEST_F(RequestMemory, ReadsAreCharged) {
+  add_records();
+  EXPECT_GT(run(native_reads()), kCountedMin);
+  EXPECT_GT(run(loki_reads()), kCountedMin);
+}
+
+TEST(RequestMemoryTable, CoversEveryPathThatNeedsALogin) {
+  std::set<std::string> covered;
+  for (const auto table : {appends, pushes, native_reads, loki_reads}) {
+    for (const Attack& attack : table()) {
+      Request request;
+      request.method = attack.method;
+      ASSERT_TRUE(set_target(request, attack.target));
+      const std::string action = action_of(request);
+      covered.insert(action.substr(action.find(' ') + 1));
+    }
+  }
+  for (const Route& route : routes()) {
+    EXPECT_TRUE(route.right == Right::kNothing || covered.contains(std::string(route.path)))
+        << route.path;
+  }
+}
+
+}  // namespace
+}  // namespace lignum::server::http

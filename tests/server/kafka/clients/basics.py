@@ -1,0 +1,118 @@
+"""Each client writes, reads, shares a consumer group and resumes, with its default settings."""
+
+import collections
+import concurrent.futures
+import time
+
+import raw
+from harness import CLIENTS, SHARDS, Cluster, share_all, value_of, wait_for
+
+RECORDS_PER_CODEC = 40
+
+
+def write(cluster, client, topic, keys_and_codecs, **options):
+    producer = cluster.driver(client, "produce", topic=topic, **options)
+    for key, codec in keys_and_codecs:
+        producer.send(key, codec)
+    acks = producer.finish().said("ack")
+    assert len(acks) == len(producer.sent), f"{len(acks)} acks; {producer.complaints()[:2]}"
+    return {key: (int(partition), int(offset)) for key, partition, offset in acks}
+
+
+def stored_codecs(cluster, topic):
+    counts = collections.Counter()
+    for shard in range(SHARDS):
+        leader = raw.Connection(cluster.leader_port(topic, shard))
+        for codec, records, _, _ in leader.stored_batches(topic, shard):
+            counts[codec] += records
+    return counts
+
+
+def check_writing(cluster, client):
+    """The topic is created by the first record. Returns the keys."""
+    codecs = ["none", "gzip"] if client == "kafkajs" else raw.CODECS
+    acks = write(cluster, client, client,
+                 [(f"{codec}{i}", codec) for codec in codecs for i in range(RECORDS_PER_CODEC)])
+    stored = {record["key"]: record for record in cluster.json("tail", client, "-n", "1000")}
+    assert stored.keys() == acks.keys(), f"{len(stored)} of {len(acks)} records are stored"
+    for key, record in stored.items():
+        assert (record["level"], record["msg"]) == ("warn", value_of(key)), record
+        assert acks[key] in ((record["shard"], record["offset"]), (-1, -1)), record
+    counts = stored_codecs(cluster, client)
+    assert counts == dict.fromkeys(codecs, RECORDS_PER_CODEC), f"stored as {counts}"
+    return list(acks)
+
+
+def check_read(members, keys):
+    """Waits until the members have read these records, and only these."""
+    def read():
+        return [record for member in members for record in member.said("record")]
+
+    wait_for("records", lambda: set(keys) <= {record[2] for record in read()})
+    assert sorted(record[2] for record in read()) == sorted(keys), f"{len(read())} of {len(keys)}"
+    assert all(words[3:] == ["warn", value_of(words[2])] for words in read())
+
+
+def check_client(cluster, client):
+    def member():
+        return cluster.driver(client, "consume", topic=client, group=client)
+
+    def add(prefix):
+        keys = [(f"{prefix}{i}", "none") for i in range(40)]
+        return list(write(cluster, "franz-go", client, keys))
+
+    def has_two_members():
+        time.sleep(0.5)
+        group = cluster.json("consumers", "describe", client)[0]
+        return group["state"] == "stable" and len(group["members"]) == 2
+
+    keys = check_writing(cluster, client)
+    first = member()
+    check_read([first], keys)
+    second = member()
+    wait_for("two members", has_two_members)
+    # kafka-go does not report its partitions.
+    if client != "kafka-go":
+        wait_for("shared group", lambda: share_all([first, second]))
+    keys += add("shared")
+    check_read([first, second], keys)
+    assert second.keys() and len(second.keys()) < 40, "one member read everything"
+    members = [first.finish(), second.finish()]
+    keys = add("later")
+    members.append(member())
+    check_read(members[2:], keys)
+    check_read([members[2].finish()], keys)
+    return [complaint for each in members for complaint in each.complaints()]
+
+
+def check_clients(cluster, clients):
+    def check(client):
+        with cluster.rig.case(client):
+            start = time.monotonic()
+            complaints = check_client(cluster, client)
+            print(f"ok {client} in {time.monotonic() - start:.0f} s", *complaints[:3])
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(check, cluster.rig.chosen(clients)))
+
+
+def one_node(rig):
+    check_clients(Cluster(rig, 1), CLIENTS)
+
+
+def three_nodes(rig):
+    check_clients(Cluster(rig, 3), CLIENTS)
+
+
+def five_nodes(rig):
+    """Clients are given one node, which has no replica of some groups."""
+    cluster = Cluster(rig, 5, groups=4)
+
+    def node_with_few_groups():
+        nodes = cluster.status()["nodes"]
+        return next((each for each in nodes if 1 < each["groups"] <= 3), None)
+
+    node = wait_for("moved replicas", node_with_few_groups, 120)
+    print(f"the first node for clients has {node['groups']} of 5 groups")
+    cluster.bootstrap = node["address"]
+    check_clients(cluster, CLIENTS)

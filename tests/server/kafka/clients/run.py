@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+"""Runs real Kafka clients against real nodes. See README.md."""
+
+import argparse
+import pathlib
+import shutil
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+
+import basics
+import faults
+import usage
+from harness import CLIENTS, HERE, Rig
+
+PROOFS = {proof.__name__.replace("_", "-"): proof for proof in (
+    basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
+    faults.coordinator, faults.forgotten, usage.tools, usage.rsyslog, usage.logins,
+    usage.messages)}
+
+
+def absolute(path):
+    return pathlib.Path(path).resolve()
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("bin", type=absolute, help="directory with logd, logctl and jepsen")
+    parser.add_argument("proofs", nargs="*", help=f"default: all of {', '.join(PROOFS)}")
+    parser.add_argument("--clients", type=absolute, default=HERE.parents[3] / "build/kafka-clients",
+                        help="directory that install.sh has filled")
+    parser.add_argument("--only", action="append", choices=CLIENTS, help="run only this client")
+    parser.add_argument("--port", type=int, default=7900, help="the first of five ports")
+    parser.add_argument("--keep", action="store_true", help="keep logs and data after a success")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.proofs) - PROOFS.keys():
+        parser.error(f"unknown proof: {', '.join(unknown)}")
+    if not (arguments.clients / "go-driver").exists():
+        parser.error(f"no clients in {arguments.clients}; run {HERE / 'install.sh'}")
+    return arguments
+
+
+def main():
+    sys.stdout.reconfigure(line_buffering=True)
+    arguments = parse_arguments()
+    arguments.work = absolute(tempfile.mkdtemp(prefix="kafka-clients-"))
+    failures = 0
+    for name in arguments.proofs or PROOFS:
+        print(f"== {name}")
+        with Rig(arguments, name) as rig, rig.case(name):
+            PROOFS[name](rig)
+        failures += rig.failures
+    if failures or arguments.keep:
+        print(f"{failures} failures. Logs and data are in {arguments.work}")
+    else:
+        shutil.rmtree(arguments.work)
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

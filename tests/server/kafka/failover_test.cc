@@ -1,0 +1,148 @@
+// Consumer groups and readers in a cluster of three nodes whose leader is lost or cut off.
+
+#include <gtest/gtest.h>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <variant>
+
+#include "net/peer/peer_message.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+#include "raft/messages.h"
+#include "raft/output.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "tests/server/batches.h"
+#include "tests/server/cluster_fixture.h"
+#include "tests/server/kafka/memory_broker.h"
+#include "tests/server/kafka/test_client.h"
+
+namespace lignum::server::kafka {
+namespace {
+
+class KafkaFailover : public testing::ClusterTest {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(serve());
+    for (std::size_t i = 0; i < brokers.size(); ++i) {
+      brokers.at(i).emplace(cluster.node(i), [this](std::int64_t us) { cluster.advance(us); });
+    }
+    ASSERT_EQ(call(*cluster.leader(kMetaGroup), FindCoordinator{.group = kGroup}).error,
+              Code::kNone);
+    // The preferred leaders lead by then, and stay.
+    cluster.advance(60 * net::kSecond);
+    // A node serves nobody until it has heard once that there are no users.
+    for (std::size_t i = 0; i < brokers.size(); ++i) {
+      ASSERT_EQ(first_of(call(i, fetch_of({0}))).error, Code::kNone);
+    }
+    old = cluster.leader(testing::kData).value();
+    member = call(old, join_of());
+    ASSERT_EQ(call(old, sync_of(member)).error, Code::kNone);
+    ASSERT_EQ(commit(old, 5), Code::kNone);
+  }
+  template <class Request>
+  Request::Response call(std::size_t node, const Request& request) {
+    return MemoryClient(*brokers.at(node)).call(request);
+  }
+  Code commit(std::size_t node, std::int64_t offset) {
+    return first_of(call(node, commit_of(offset, member))).error;
+  }
+  std::size_t next_leader() {
+    EXPECT_TRUE(
+        cluster.wait([this] { return cluster.leader(testing::kData).value_or(old) != old; }));
+    cluster.advance(2 * net::kSecond);
+    return cluster.leader(testing::kData).value();
+  }
+
+  std::array<std::optional<MemoryBroker>, 3> brokers;
+  std::size_t old = 0;
+  JoinGroup::Response member;
+};
+
+TEST_F(KafkaFailover, MembersAndOffsetsSurviveTheirCoordinator) {
+  brokers.at(old).reset();
+  cluster.kill(old);
+  const std::size_t next = next_leader();
+  EXPECT_EQ(call(next, heartbeat_of(member)).error, Code::kNone);
+  EXPECT_EQ(call(next, sync_of(member)).assignment.bytes, member.member);
+  EXPECT_EQ(first_of(call(next, committed_offset())).offset, 5);
+  EXPECT_EQ(commit(next, 6), Code::kNone);
+}
+
+TEST_F(KafkaFailover, AFollowerServesOnlyReaders) {
+  const std::size_t follower = (old + 1) % 3;
+  EXPECT_EQ(call(follower, heartbeat_of(member)).error, Code::kNotCoordinator);
+  EXPECT_EQ(call(follower, committed_offset()).error, Code::kNotCoordinator);
+  EXPECT_EQ(commit(follower, 6), Code::kNotCoordinator);
+  EXPECT_TRUE(call(follower, ListGroups()).groups.empty());
+  EXPECT_EQ(first_of(call(follower, produce_of(testing::make_batch(1, std::nullopt)))).error,
+            Code::kNotLeaderOrFollower);
+  EXPECT_EQ(first_of(call(follower, fetch_of({0}))).records.pieces.size(), 1U);
+}
+
+// In these tests the node still takes itself for the leader when it gets the request.
+TEST_F(KafkaFailover, ACoordinatorThatIsCutOffTellsNoOffsets) {
+  cluster.cut_off(old);
+  EXPECT_EQ(call(old, committed_offset()).error, Code::kNotCoordinator);
+}
+
+TEST_F(KafkaFailover, ACoordinatorThatIsCutOffAcknowledgesNoCommit) {
+  cluster.cut_off(old);
+  EXPECT_EQ(commit(old, 6), Code::kNotCoordinator);
+  EXPECT_EQ(first_of(call(next_leader(), committed_offset())).offset, 5);
+}
+
+TEST_F(KafkaFailover, ACoordinatorThatIsCutOffTellsNoAssignment) {
+  cluster.cut_off(old);
+  const auto again = call(old, join_of(member.member));
+  ASSERT_EQ(again.generation, member.generation + 1);
+  EXPECT_EQ(call(old, sync_of(again)).error, Code::kNotCoordinator);
+  EXPECT_EQ(call(next_leader(), heartbeat_of(again)).error, Code::kIllegalGeneration);
+}
+
+TEST_F(KafkaFailover, ALeaderThatIsCutOffTellsNoEnd) {
+  cluster.cut_off(old);
+  EXPECT_EQ(first_of(call(old, offset_at(ListOffsets::kLatest))).error, Code::kNotLeaderOrFollower);
+}
+
+TEST_F(KafkaFailover, BatchWaitsForALeaderThatIsElectedButNotReady) {
+  brokers.at(old).reset();
+  // Votes arrive, but no entries, so the next leader cannot commit its no-op.
+  bool delivers_entries = false;
+  cluster.on_deliver([&delivers_entries](net::PeerMessage& message) {
+    const auto* const raft = std::get_if<raft::Message>(&message.body);
+    return delivers_entries || raft == nullptr ||
+           !std::holds_alternative<raft::AppendEntries>(raft->body);
+  });
+  cluster.kill(old);
+  std::size_t next = old;
+  ASSERT_TRUE(cluster.wait([&] {
+    for (const std::size_t node : {(old + 1) % 3, (old + 2) % 3}) {
+      if (cluster.status_of(node, testing::kData).role == raft::Role::kLeader) next = node;
+    }
+    return next != old;
+  }));
+  MemoryClient producer(*brokers.at(next));
+  producer.send(produce_of(testing::make_batch(1, std::nullopt)));
+  delivers_entries = true;
+  EXPECT_EQ(first_of(producer.receive<Produce>()).error, Code::kNone);
+  cluster.on_deliver([](net::PeerMessage& /*message*/) { return true; });
+}
+
+// After "out of range" a client would jump to the end.
+TEST_F(KafkaFailover, OnlyAConfirmedLeaderSaysOutOfRange) {
+  const std::size_t follower = (old + 1) % 3;
+  cluster.cut_off(follower);
+  ASSERT_TRUE(append(3));
+  EXPECT_EQ(first_of(call(follower, fetch_of({4}))).error, Code::kNotLeaderOrFollower);
+  EXPECT_EQ(first_of(call(old, fetch_of({5}))).error, Code::kOffsetOutOfRange);
+  cluster.cut_off(old);
+  EXPECT_EQ(first_of(call(old, fetch_of({5}))).error, Code::kNotLeaderOrFollower);
+}
+
+}  // namespace
+}  // namespace lignum::server::kafka

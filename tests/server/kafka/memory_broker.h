@@ -1,0 +1,175 @@
+#pragma once
+
+// Kafka sessions on a node without threads, sockets or a clock (tests/server/sim_node.h).
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <span>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/rpc_session.h"
+#include "net/wire/server_session.h"
+#include "net/wire/session.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/group/host/data_directory.h"
+#include "server/kafka/broker.h"
+#include "server/kafka/kafka_session.h"
+#include "server/service/call.h"
+#include "server/service/dispatch.h"
+#include "storage/io/file.h"
+#include "tests/server/kafka/test_client.h"
+#include "tests/server/memory_log.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::kafka {
+
+// For a node that is started once.
+inline testing::Cell cell_in_memory() {
+  testing::Cell cell;
+  cell.logs.make = [](storage::Directory&, const MakeLogRequest&) { return Result<void>(); };
+  cell.logs.open = [](storage::Directory&, const OpenLogRequest&) -> Result<OpenedLog> {
+    return OpenedLog{
+        .log = std::make_unique<testing::MemoryLog>(std::make_shared<testing::MemoryDisk>()),
+        .remarks = {}};
+  };
+  return cell;
+}
+
+// Requests for the cluster go to this node, once.
+class MemoryBroker final : net::RequestHandler {
+ public:
+  // `node` has started. `pass` lets time pass, for it and the rest of its cluster.
+  MemoryBroker(testing::SimNode& node, std::function<void(std::int64_t)> pass,
+               const net::ServerSession::Options& options = {})
+      : pass_time(std::move(pass)),
+        context{.router = node.host().router(),
+                .facts = {},
+                .address_of = [](NodeId /*node*/) { return "sim:7400"; }},
+        shared(std::make_shared<net::RpcSession::Shared>(
+            options, static_cast<net::RequestHandler&>(*this))) {}
+
+  [[nodiscard]] std::size_t held() const { return shared->options.budgets.memory.usage().held; }
+
+  const std::function<void(std::int64_t)> pass_time;
+  const ServiceContext context;
+  const std::shared_ptr<net::RpcSession::Shared> shared;
+  Broker broker{
+      .node = context,
+      .is_open = [] { return true; },
+      .serve = std::bind_front(dispatch, std::cref(context)),
+      .ask_cluster = [this](net::Call call, net::Moment /*time_limit*/) { ask(std::move(call)); },
+      .is_alive = [](NodeId /*node*/) { return true; },
+      .note = [](const auto& /*caller*/, const auto& /*event*/) {},
+      .warn = [](const std::string& /*text*/) {},
+      .defaults = {.shards = 2},
+      .cluster_id = "sim"};
+
+ private:
+  void ask(net::Call call) {
+    Caller caller = Caller::node();
+    caller.acts_for = call.request.acts_for();
+    dispatch(context, {.request = std::move(call.request), .payload = {}, .caller = caller},
+             [done = std::move(call.done)](const Answer& answer) {
+               done({.error = net::failure_of(answer.response),
+                     .response = answer.response,
+                     .payload = {}});
+             });
+  }
+  void handle(const net::RequestContext& /*context*/, wire::Request /*request*/,
+              Payload /*payload*/, net::Reply /*reply*/) override {}
+};
+
+// A local, encrypted connection. It calls its session as a real one does. Waiting for a reply lets
+// up to a minute pass.
+class MemoryClient final : public TestClient {
+ public:
+  explicit MemoryClient(MemoryBroker& node, std::string peer = "client:1")
+      : node_(node),
+        session_(node.broker, node.shared,
+                 {.peer = std::move(peer), .local = true, .encrypted = true, .closed = closed_},
+                 [this] { awake_ = true; }) {}
+  ~MemoryClient() override {
+    *closed_ = true;
+    session_.close();
+  }
+
+  void write(std::string_view bytes) override {
+    unread_ += bytes;
+    run();
+  }
+  // Until nothing can happen without time.
+  void run() {
+    for (bool busy = true; busy && !ended_;) {
+      if (!unread_.empty() && session_.wants_read()) feed();
+      if (std::exchange(awake_, false) && session_.advance()) awake_ = true;
+      node_.pass_time(0);
+      busy = awake_ || (!unread_.empty() && session_.wants_read());
+    }
+  }
+  void tick() {
+    ended_ = ended_ || session_.on_tick(node_.context.router.now().monotonic_us);
+    run();
+  }
+  // Returns what the session has to send now, or a part of it.
+  std::string take(std::size_t bytes_max = std::size_t{1} << 20) {
+    run();
+    std::array<Bytes, 8> pieces;
+    std::string bytes;
+    for (const Bytes piece : std::span(pieces).first(session_.output(pieces))) {
+      CHECK(!piece.empty());
+      bytes.append(reinterpret_cast<const char*>(piece.data()),
+                   std::min(piece.size(), bytes_max - bytes.size()));
+    }
+    if (!bytes.empty()) session_.sent(bytes.size());
+    return bytes;
+  }
+  void drain() {
+    session_.drain();
+    awake_ = true;
+  }
+  [[nodiscard]] bool ended() const { return ended_ || session_.finished(); }
+  [[nodiscard]] KafkaSession& session() { return session_; }
+
+ private:
+  void feed() {
+    const std::span<std::byte> room = session_.prepare();
+    CHECK(!room.empty());
+    const std::size_t bytes = unread_.copy(reinterpret_cast<char*>(room.data()), room.size());
+    unread_.erase(0, bytes);
+    session_.commit(bytes);
+    awake_ = true;
+  }
+  std::string read() override {
+    for (int i = 0; i < 6000; ++i) {
+      std::string bytes = take();
+      if (!bytes.empty() || ended()) return bytes;
+      node_.pass_time(10 * net::kMillisecond);
+      tick();
+    }
+    throw std::runtime_error("the node does not reply");
+  }
+
+  MemoryBroker& node_;
+  const std::shared_ptr<std::atomic<bool>> closed_ = std::make_shared<std::atomic<bool>>(false);
+  KafkaSession session_;
+  std::string unread_;
+  bool awake_ = false;
+  bool ended_ = false;
+};
+
+}  // namespace lignum::server::kafka

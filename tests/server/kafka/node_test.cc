@@ -1,0 +1,262 @@
+// Versions, topics and consumer groups, over a socket to a whole node.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/base/stream_settings.h"
+#include "server/kafka/apis.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/protocol/topic_messages.h"
+#include "server/state/shard/consumer_table.h"
+#include "tests/server/batches.h"
+#include "tests/server/kafka/node_fixture.h"
+#include "tests/server/kafka/test_client.h"
+#include "tests/server/kafka/wire.h"
+
+namespace lignum::server::kafka {
+namespace {
+
+using ::testing::HasSubstr;
+
+TEST_F(KafkaNode, ANewerClientLearnsTheVersions) {
+  client->send(ApiVersions(), 99);
+  const auto refusal = client->receive<ApiVersions>(0);
+  EXPECT_EQ(refusal.error, Code::kUnsupportedVersion);
+  EXPECT_EQ(refusal.keys.size(), apis().size());
+  EXPECT_EQ(client->call(ApiVersions()).error, Code::kNone);
+}
+
+TEST_F(KafkaNode, AnUnknownRequestKeepsTheConnection) {
+  const std::string refusal = encoded(std::int32_t{7}, 0) + encoded(Code::kUnsupportedVersion, 0);
+  client->write(framed({.key = 999, .correlation = 7, .client = {}}, "anything"));
+  EXPECT_EQ(client->next_frame(), refusal);
+  client->write(framed({.key = kFetchKey, .version = 12, .correlation = 7, .client = {}}, ""));
+  EXPECT_EQ(client->next_frame(), refusal);
+  EXPECT_EQ(client->call(ApiVersions()).error, Code::kNone);
+}
+
+TEST_F(KafkaNode, MalformedBytesEndOnlyTheirConnection) {
+  for (const std::string& bytes : {framed(header_of<Fetch>(), "short"), encoded(Blob{"x"}, 0),
+                                   encoded(std::int32_t{-5}, 0), encoded(INT32_MAX, 0)}) {
+    const auto hostile = connect();
+    hostile->write(hostile->frame(ApiVersions()) + bytes);
+    EXPECT_EQ(hostile->receive<ApiVersions>().error, Code::kNone);
+    EXPECT_EQ(hostile->next_frame(), std::nullopt);
+  }
+  EXPECT_EQ(client->call(ApiVersions()).error, Code::kNone);
+}
+
+TEST_F(KafkaNode, ALoginWithoutEncryptionStopsBeforeTheKey) {
+  EXPECT_EQ(client->call(SaslHandshake{.mechanism = "PLAIN"}).error,
+            Code::kUnsupportedSaslMechanism);
+  EXPECT_EQ(client->call(SaslAuthenticate()).error, Code::kIllegalSaslState);
+}
+
+TEST_F(KafkaNode, WithUsersAStrangerIsRefused) {
+  ASSERT_TRUE(
+      native->add_user({.name = "ada", .rules = {{.right = "admin", .names = {}}}, .keys = {}}));
+  EXPECT_EQ(first_of(client->call(fetch_of({0}))).error, Code::kTopicAuthorizationFailed);
+  EXPECT_EQ(client->call(join_of()).error, Code::kGroupAuthorizationFailed);
+}
+
+TEST_F(KafkaNode, MetadataCreatesATopicIfItMay) {
+  Metadata request{.topics = std::vector<std::string>{"new", "no name", "-mine"},
+                   .may_create = false};
+  EXPECT_EQ(client->call(request).topics.at(0).error, Code::kUnknownTopicOrPartition);
+  EXPECT_FALSE(native->describe_stream("new"));
+  request.may_create = true;
+  const Metadata::Response reply = client->call(request);
+  ASSERT_EQ(reply.brokers.size(), 1U);
+  EXPECT_EQ(reply.brokers[0].host, "127.0.0.1");
+  EXPECT_EQ(reply.brokers[0].port, app->port());
+  EXPECT_EQ(first_of(reply).leader, reply.brokers[0].node);
+  EXPECT_EQ(reply.topics.at(0).partitions.size(),
+            native->describe_stream("new").value().shards.size());
+  EXPECT_EQ(reply.topics.at(1).error, Code::kInvalidTopic);
+  EXPECT_EQ(reply.topics.at(2).error, Code::kInvalidTopic);
+  EXPECT_EQ(client->call(Metadata()).topics.size(), 2U);
+  request.topics->clear();
+  EXPECT_EQ(client->call(request, 1).topics.size(), 0U);
+  EXPECT_EQ(client->call(request, 0).topics.size(), 2U);
+}
+
+TEST_F(KafkaNode, TopicsThatCannotBeAreRefused) {
+  const auto create = [this](CreateTopics request) {
+    return client->call(std::move(request)).topics.at(0);
+  };
+  EXPECT_EQ(create(creation_of(kTopic, 2)).error, Code::kTopicAlreadyExists);
+  EXPECT_EQ(create(creation_of("b", 0)).error, Code::kInvalidPartitions);
+  EXPECT_EQ(create(creation_of("b", -2)).error, Code::kInvalidPartitions);
+  EXPECT_EQ(create(creation_of(std::string(kConsumersStream), 1)).error, Code::kInvalidTopic);
+  for (const char* name : {"cleanup.policy", "retention.ms", "invented"}) {
+    const auto refused = create(creation_of("b", 1, {{.name = name, .value = "shred"}}));
+    EXPECT_EQ(refused.error, Code::kInvalidConfig);
+    EXPECT_THAT(refused.message.value_or(""), HasSubstr(name));
+  }
+  CreateTopics check = creation_of("b", 1);
+  check.only_check = true;
+  EXPECT_EQ(create(check).error, Code::kNone);
+  EXPECT_EQ(native->list_streams().value().size(), 1U);
+  const CreatePartitions more{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}};
+  EXPECT_EQ(client->call(more).topics.at(0).error, Code::kInvalidPartitions);
+}
+
+TEST_F(KafkaNode, SettingsAreTheRetentionOfTheStream) {
+  const auto setting = [this](const std::string& name) {
+    const DescribeConfigs request{
+        .resources = {{.type = kTopicResource, .name = "b", .settings = std::vector{name}}}};
+    return client->call(request).resources.at(0).settings.at(0);
+  };
+  const auto made = client->call(creation_of("b", 4,
+                                             {{.name = "retention.ms", .value = "7200000"},
+                                              {.name = "retention.bytes", .value = "100000000"},
+                                              {.name = "segment.ms", .value = "1"}}));
+  ASSERT_EQ(made.topics.at(0).error, Code::kNone);
+  EXPECT_EQ(native->describe_stream("b").value().retention, std::chrono::hours(2));
+  EXPECT_EQ(native->describe_stream("b").value().retention_bytes, 400'000'000U);
+
+  const IncrementalAlterConfigs change{
+      .resources = {{.type = kTopicResource,
+                     .name = "b",
+                     .changes = {{.name = "retention.ms", .value = "3600000"}}}}};
+  ASSERT_EQ(client->call(change).resources.at(0).error, Code::kNone);
+  EXPECT_EQ(setting("retention.ms").value, "3600000");
+  EXPECT_EQ(setting("retention.bytes").value, "100000000");
+
+  const AlterConfigs replace{
+      .resources = {{.type = kTopicResource,
+                     .name = "b",
+                     .settings = {{.name = "retention.ms", .value = "60000"}}}}};
+  ASSERT_EQ(client->call(replace).resources.at(0).error, Code::kNone);
+  EXPECT_EQ(setting("retention.ms").value, "60000");
+  EXPECT_EQ(setting("retention.bytes").source, DescribeConfigs::Response::kDefault);
+}
+
+class KafkaConsumers : public KafkaNode {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(KafkaNode::SetUp());
+    ASSERT_EQ(client->call(FindCoordinator{.group = kGroup}).port, app->port());
+  }
+  JoinGroup::Response join_alone() {
+    JoinGroup::Response joined = client->call(join_of());
+    EXPECT_EQ(client->call(sync_of(joined)).assignment.bytes, joined.member);
+    return joined;
+  }
+  Code commit(std::int64_t offset, const JoinGroup::Response& joined = {}) {
+    return first_of(client->call(commit_of(offset, joined))).error;
+  }
+  std::int64_t committed() { return first_of(client->call(committed_offset())).offset; }
+};
+
+TEST_F(KafkaConsumers, TwoMembersShareAGroup) {
+  const auto old = join_alone();
+  const auto other = connect();
+  other->send(join_of());
+  ASSERT_TRUE(eventually(
+      [&] { return client->call(heartbeat_of(old)).error == Code::kRebalanceInProgress; }));
+  EXPECT_EQ(commit(1, old), Code::kNone);
+  const auto leader = client->call(join_of(old.member));
+  const auto second = other->receive<JoinGroup>();
+  ASSERT_EQ(leader.members.size(), 2U);
+  other->send(sync_of(second));
+  EXPECT_EQ(client->call(sync_of(leader)).assignment.bytes, leader.member);
+  EXPECT_EQ(other->receive<SyncGroup>().assignment.bytes, second.member);
+  EXPECT_EQ(commit(2, old), Code::kIllegalGeneration);
+  EXPECT_EQ(commit(2), Code::kUnknownMemberId);
+  EXPECT_EQ(committed(), 1);
+  const auto described = client->call(DescribeGroups{.groups = {kGroup, "none"}}).groups;
+  EXPECT_EQ(described.at(0).state, "Stable");
+  EXPECT_EQ(described.at(0).members.size(), 2U);
+  EXPECT_EQ(described.at(1).state, "Dead");
+}
+
+TEST_F(KafkaConsumers, AGroupSurvivesARestartWithoutARebalance) {
+  const auto joined = join_alone();
+  ASSERT_EQ(commit(5, joined), Code::kNone);
+  ASSERT_NO_FATAL_FAILURE(restart());
+  Code beat = Code::kNone;
+  ASSERT_TRUE(eventually(
+      [&] { return (beat = client->call(heartbeat_of(joined)).error) != Code::kNotCoordinator; }));
+  EXPECT_EQ(beat, Code::kNone);
+  EXPECT_EQ(client->call(sync_of(joined)).assignment.bytes, joined.member);
+  EXPECT_EQ(committed(), 5);
+  EXPECT_EQ(first_of(client->call(OffsetFetch{.group = kGroup, .topics = {}})).text, "text");
+  EXPECT_EQ(commit(6, joined), Code::kNone);
+}
+
+TEST_F(KafkaConsumers, AnEmptyInstanceIdIsNone) {
+  JoinGroup join = join_of();
+  join.instance = "";
+  const auto joined = client->call(join);
+  SyncGroup sync = sync_of(joined);
+  sync.instance = "";
+  EXPECT_EQ(client->call(sync).error, Code::kNone);
+  const LeaveGroup leave{
+      .group = kGroup, .member = {}, .members = {{.member = joined.member, .instance = ""}}};
+  EXPECT_EQ(client->call(leave).members.at(0).error, Code::kNone);
+}
+
+TEST_F(KafkaConsumers, ANewStreamWithAnOldNameHasNoOffsets) {
+  ASSERT_EQ(commit(5), Code::kNone);
+  ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
+  EXPECT_EQ(commit(6), Code::kUnknownTopicOrPartition);
+  EXPECT_EQ(first_of(client->call(committed_offset())).error, Code::kNone);
+  ASSERT_EQ(client->call(creation_of(kTopic, 2)).topics.at(0).error, Code::kNone);
+  EXPECT_EQ(committed(), -1);
+  EXPECT_TRUE(client->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
+}
+
+TEST_F(KafkaConsumers, OnlyAGroupWithoutMembersIsDeleted) {
+  const auto remove = [this] {
+    return client->call(DeleteGroups{.groups = {kGroup}}).groups.at(0).error;
+  };
+  EXPECT_EQ(remove(), Code::kGroupIdNotFound);
+  const auto joined = join_alone();
+  ASSERT_EQ(commit(5, joined), Code::kNone);
+  EXPECT_EQ(remove(), Code::kNonEmptyGroup);
+  EXPECT_EQ(
+      client->call(LeaveGroup{.group = kGroup, .member = joined.member, .members = {}}, 2).error,
+      Code::kNone);
+  EXPECT_EQ(client->call(ListGroups()).groups.at(0).name, kGroup);
+  EXPECT_EQ(remove(), Code::kNone);
+  EXPECT_EQ(committed(), -1);
+  EXPECT_TRUE(client->call(ListGroups()).groups.empty());
+}
+
+TEST_F(KafkaConsumers, TheirStreamIsOutOfReach) {
+  const std::string name(kConsumersStream);
+  Produce request = produce_of(testing::make_batch(1, std::nullopt));
+  request.topics[0].name = name;
+  EXPECT_EQ(first_of(client->call(request)).error, Code::kInvalidTopic);
+  EXPECT_EQ(client->call(DeleteTopics{.topics = {name}}).topics.at(0).error, Code::kInvalidTopic);
+  EXPECT_TRUE(client->call(Metadata()).topics.at(0).internal);
+}
+
+TEST_F(KafkaConsumers, TheyBeginAgainIfAnAdministratorDeletesTheirStream) {
+  const auto old = join_alone();
+  ASSERT_EQ(commit(5, old), Code::kNone);
+  ASSERT_TRUE(native->delete_stream(kConsumersStream));
+  EXPECT_EQ(commit(6, old), Code::kNotCoordinator);
+  ASSERT_EQ(client->call(FindCoordinator{.group = kGroup}).error, Code::kNone);
+  EXPECT_EQ(commit(6, old), Code::kUnknownMemberId);
+  EXPECT_EQ(committed(), -1);
+  EXPECT_EQ(commit(7, join_alone()), Code::kNone);
+}
+
+TEST_F(KafkaConsumers, TransactionsAreRefused) {
+  EXPECT_EQ(client->call(FindCoordinator{.group = "t", .kind = 1}).error, Code::kInvalidRequest);
+  EXPECT_EQ(client->call(InitProducerId{.transactional_id = "t"}).error, Code::kInvalidRequest);
+}
+
+}  // namespace
+}  // namespace lignum::server::kafka

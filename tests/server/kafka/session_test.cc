@@ -1,0 +1,532 @@
+// Kafka sessions on one node whose clock the test controls: waiting, rights, rates and age.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/proto/access.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/proto/consumers.pb.h"
+#include "net/wire/login_slots.h"
+#include "raft/base/monotonic_time.h"
+#include "raft/base/types.h"
+#include "server/consumers/consumer_membership.h"
+#include "server/consumers/coordinator.h"
+#include "server/group/data/data_group.h"
+#include "server/kafka/apis.h"
+#include "server/kafka/kafka_session.h"
+#include "server/kafka/protocol/codec.h"
+#include "server/kafka/protocol/consumer_messages.h"
+#include "server/kafka/protocol/record_messages.h"
+#include "server/kafka/protocol/topic_messages.h"
+#include "storage/format/record_batch.h"
+#include "tests/server/batches.h"
+#include "tests/server/kafka/memory_broker.h"
+#include "tests/server/kafka/test_client.h"
+#include "tests/server/kafka/wire.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::kafka {
+namespace {
+
+constexpr std::int64_t kHourUs = 3600 * net::kSecond;
+
+class KafkaSessions : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    cell.producer_sessions_max = 2;
+    node.emplace(cell);
+    ASSERT_TRUE(node->start());
+    node->has_token = true;
+    broker.emplace(*node, [this](std::int64_t us) { node->world.advance(us); });
+    client = connect();
+    ASSERT_EQ(client->call(creation_of(kTopic, 2)).topics.at(0).error, Code::kNone);
+    ASSERT_EQ(client->call(FindCoordinator{.group = kGroup}).error, Code::kNone);
+  }
+  std::unique_ptr<MemoryClient> connect() { return std::make_unique<MemoryClient>(*broker); }
+  Code produce(std::uint32_t records, std::optional<ProducerStamp> stamp = std::nullopt) {
+    return first_of(client->call(produce_of(testing::make_batch(records, stamp)))).error;
+  }
+  std::uint64_t parked() {
+    std::uint64_t reads = 0;
+    for (const GroupId group : {GroupId(1), GroupId(2)}) {
+      EXPECT_TRUE(node->host().router().on_group(
+          group, [&reads](DataGroup& data) { reads += data.open_work().reads_parked; }));
+    }
+    node->world.run();
+    return reads;
+  }
+  // A fetch at the end of both empty partitions.
+  std::unique_ptr<MemoryClient> wait_for(std::int32_t bytes, std::unique_ptr<MemoryClient> reader) {
+    Fetch request = fetch_of({0, 0});
+    request.wait_ms = 10'000;
+    request.bytes_min = bytes;
+    reader->send(request);
+    EXPECT_EQ(parked(), 2U);
+    return reader;
+  }
+  [[nodiscard]] std::int64_t now() const { return node->world.now.monotonic_us; }
+  // Faster than tick by tick.
+  void pass_hours(int hours) {
+    for (int i = 0; i < hours; ++i) {
+      node->world.now.monotonic_us += kHourUs;
+      node->world.now.wall_us += kHourUs;
+      node->world.advance(net::kSecond);
+    }
+  }
+  std::int64_t committed() { return first_of(client->call(committed_offset())).offset; }
+
+  testing::Cell cell = cell_in_memory();
+  std::optional<testing::SimNode> node;
+  std::optional<MemoryBroker> broker;
+  std::unique_ptr<MemoryClient> client;
+};
+
+TEST_F(KafkaSessions, TheFirstRecordEndsAWaitAndFreesAllItsReads) {
+  const auto reader = wait_for(1, connect());
+  const std::int64_t before = now();
+  ASSERT_EQ(produce(1), Code::kNone);
+  EXPECT_EQ(first_of(reader->receive<Fetch>()).records.pieces.size(), 1U);
+  EXPECT_EQ(now(), before);
+  EXPECT_EQ(parked(), 0U);
+}
+
+TEST_F(KafkaSessions, AClosedConnectionLeavesNothingBehind) {
+  wait_for(1, connect()).reset();
+  EXPECT_EQ(parked(), 0U);
+  EXPECT_EQ(broker->held(), 0U);
+}
+
+TEST_F(KafkaSessions, AStoppingNodeEndsAWait) {
+  const auto reader = wait_for(1, connect());
+  const std::int64_t before = now();
+  reader->drain();
+  EXPECT_EQ(first_of(reader->receive<Fetch>()).error, Code::kNone);
+  EXPECT_EQ(now(), before);
+  EXPECT_TRUE(reader->ended());
+}
+
+TEST_F(KafkaSessions, ADeletedTopicEndsAWait) {
+  const auto reader = wait_for(1, connect());
+  const std::int64_t before = now();
+  ASSERT_EQ(client->call(DeleteTopics{.topics = {kTopic}}).topics.at(0).error, Code::kNone);
+  EXPECT_TRUE(first_of(reader->receive<Fetch>()).records.pieces.empty());
+  EXPECT_LT(now(), before + 5 * net::kSecond);
+}
+
+TEST_F(KafkaSessions, AFetchWaitsForItsLeastBytes) {
+  const std::size_t size = testing::make_batch(1, std::nullopt).size();
+  const auto two = wait_for(static_cast<std::int32_t>(2 * size), connect());
+  const std::int64_t before = now();
+  ASSERT_EQ(produce(1), Code::kNone);
+  EXPECT_EQ(two->take(), "");
+  ASSERT_EQ(produce(1), Code::kNone);
+  EXPECT_EQ(joined(first_of(two->receive<Fetch>()).records.pieces).size(), 2 * size);
+  EXPECT_EQ(now(), before);
+
+  Fetch more = fetch_of({0});
+  more.wait_ms = 1000;
+  more.bytes_min = 100'000;
+  EXPECT_EQ(joined(first_of(two->call(more)).records.pieces).size(), 2 * size);
+  EXPECT_GE(now(), before + 900 * net::kMillisecond);
+  EXPECT_LE(now(), before + 1100 * net::kMillisecond);
+}
+
+TEST_F(KafkaSessions, AClientThatTakesNoRepliesHoldsLittleAndIsDropped) {
+  ASSERT_EQ(produce(5000), Code::kNone);
+  const auto slow = connect();
+  for (int i = 0; i < 500; ++i) slow->send(fetch_of({0}));
+  EXPECT_LT(broker->held(), std::size_t{1} << 20);
+  slow->tick();
+  node->world.advance(broker->shared->options.stall_deadline + net::kSecond);
+  slow->tick();
+  EXPECT_TRUE(slow->ended());
+}
+
+TEST_F(KafkaSessions, AForgottenProducerContinuesWithItsNextEpoch) {
+  std::vector<ProducerStamp> stamps;
+  for (int i = 0; i < 3; ++i) {
+    stamps.push_back({.id = ProducerId(client->call(InitProducerId()).producer)});
+    ASSERT_EQ(produce(1, stamps.back()), Code::kNone);
+  }
+  EXPECT_EQ(produce(1, stamps[0]), Code::kUnknownProducerId);
+  stamps[0].epoch = 1;
+  EXPECT_EQ(produce(1, stamps[0]), Code::kNone);
+}
+
+TEST_F(KafkaSessions, MembersThatJoinAgainCannotGrowWithoutLimit) {
+  constexpr std::size_t kLarge = Membership::kBytesMax - 4096;
+  // More than fit into the two data groups.
+  std::vector<JoinGroup> joins(4 * ConsumerLimits().member_bytes / kLarge + 2, join_of());
+  for (std::size_t i = 0; i < joins.size(); ++i) {
+    joins[i].group = std::to_string(i);
+    joins[i].member = client->call(joins[i]).member;
+  }
+  for (JoinGroup& join : joins) {
+    join.protocols[0].data.bytes.resize(kLarge);
+    if (client->call(std::move(join)).error == Code::kGroupMaxSizeReached) return;
+  }
+  ADD_FAILURE() << "all were accepted";
+}
+
+TEST_F(KafkaSessions, OffsetsAreForgottenAfterSevenIdleDays) {
+  ASSERT_EQ(first_of(client->call(commit_of(4))).error, Code::kNone);
+  pass_hours(3 * 24);
+  ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
+  pass_hours(7 * 24 - 1);
+  EXPECT_EQ(committed(), 5);
+  pass_hours(3);
+  EXPECT_EQ(committed(), -1);
+}
+
+TEST_F(KafkaSessions, RetentionMsDeletesARecordInTheHourAfterItsLimit) {
+  const IncrementalAlterConfigs two_days{
+      .resources = {{.type = kTopicResource,
+                     .name = kTopic,
+                     .changes = {{.name = "retention.ms", .value = "172800000"}}}}};
+  ASSERT_EQ(client->call(two_days).resources.at(0).error, Code::kNone);
+  ASSERT_EQ(produce(1), Code::kNone);
+  node->world.advance(120 * net::kSecond);
+  pass_hours(47);
+  EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kEarliest))).offset, 0);
+  pass_hours(2);
+  EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kEarliest))).offset, 1);
+}
+
+TEST_F(KafkaSessions, AWallClockThatJumpsForgetsNoOffsets) {
+  ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
+  pass_hours(1);
+  node->world.now.wall_us += kHourUs * 24 * 3650;
+  pass_hours(3 * 24);
+  EXPECT_EQ(committed(), 5);
+}
+
+TEST_F(KafkaSessions, AGroupWithAMemberKeepsItsOffsets) {
+  JoinGroup join = join_of();
+  join.session_ms = 3'600'000;
+  const auto member = client->call(join);
+  ASSERT_EQ(client->call(sync_of(member)).error, Code::kNone);
+  ASSERT_EQ(first_of(client->call(commit_of(5, member))).error, Code::kNone);
+  for (int i = 0; i < 9 * 48; ++i) {
+    node->world.now.monotonic_us += kHourUs / 2;
+    node->world.now.wall_us += kHourUs / 2;
+    node->world.advance(100 * net::kMillisecond);
+    ASSERT_EQ(client->call(heartbeat_of(member)).error, Code::kNone);
+  }
+  // The seven days begin when its session ends.
+  pass_hours(6 * 24);
+  EXPECT_EQ(committed(), 5);
+}
+
+class KafkaGroups : public KafkaSessions {
+ protected:
+  // Returns the only member of a stable group. It is assigned partition 0 of each topic.
+  JoinGroup::Response subscribe(const std::vector<std::string>& topics,
+                                const std::string& type = "consumer") {
+    JoinGroup join = join_of();
+    join.protocol_type = type;
+    join.protocols.at(0).data = {encoded(ConsumerSubscription{.topics = topics}, 0)};
+    const auto member = client->call(join);
+    ConsumerAssignment assignment;
+    for (const std::string& name : topics)
+      assignment.topics.push_back({.name = name, .partitions = {0}});
+    SyncGroup sync = sync_of(member);
+    sync.assignments.at(0).assignment = {encoded(assignment, 0)};
+    EXPECT_EQ(client->call(sync).error, Code::kNone);
+    return member;
+  }
+  void leave(const JoinGroup::Response& member) {
+    const LeaveGroup request{.group = kGroup, .member = member.member, .members = {}};
+    EXPECT_EQ(client->call(request, 2).error, Code::kNone);
+  }
+  // "state/protocol type", on which DescribeGroups and ListGroups must agree.
+  std::string state() {
+    const auto described = client->call(DescribeGroups{.groups = {kGroup}}).groups.at(0);
+    const auto listed = client->call(ListGroups()).groups;
+    const std::string text = described.state + "/" + described.protocol_type;
+    EXPECT_EQ(text, listed.empty() ? "Dead/" : listed[0].state + "/" + listed[0].protocol_type);
+    return text;
+  }
+  OffsetDelete::Response delete_offsets(std::vector<std::int32_t> partitions) {
+    return client->call(OffsetDelete{.group = kGroup, .topics = in_topic(std::move(partitions))});
+  }
+  // The shards that `logctl consumers` shows, with their offsets.
+  std::string native_shards() {
+    wire::Request request;
+    request.mutable_consumers()->set_name(kGroup);
+    request.mutable_consumers()->mutable_list();
+    wire::ConsumerGroups page;
+    EXPECT_TRUE(page.ParseFromString(joined(node->call(request).value().payload)));
+    std::string text;
+    for (const wire::ConsumedShard& shard : page.groups().at(0).shards()) {
+      text += shard.stream_name() + "/" + std::to_string(shard.shard()) + "=" +
+              (shard.has_committed() ? std::to_string(shard.committed()) : "-") + " ";
+    }
+    return text;
+  }
+};
+
+TEST_F(KafkaGroups, GroupWithoutOffsetsIsEmptyForTenMinutes) {
+  EXPECT_EQ(state(), "Dead/");
+  const auto member = subscribe({kTopic}, "connect");
+  EXPECT_EQ(state(), "Stable/connect");
+  leave(member);
+  node->world.advance(9 * 60 * net::kSecond);
+  EXPECT_EQ(state(), "Empty/connect");
+  node->world.advance(4 * 60 * net::kSecond);
+  EXPECT_EQ(state(), "Dead/");
+}
+
+TEST_F(KafkaGroups, GroupIsDeletedBeforeItsLastDepartureIsStored) {
+  const auto member = client->call(join_of());
+  EXPECT_EQ(state(), "CompletingRebalance/consumer");
+  node->world.hold_flushes(true);
+  leave(member);
+  client->send(DeleteGroups{.groups = {kGroup}});
+  node->world.hold_flushes(false);
+  EXPECT_EQ(client->receive<DeleteGroups>().groups.at(0).error, Code::kNone);
+  EXPECT_EQ(state(), "Dead/");
+}
+
+TEST_F(KafkaGroups, ListFiltersByStateAndType) {
+  ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
+  EXPECT_EQ(state(), "Empty/");
+  EXPECT_EQ(client->call(ListGroups{.states = {"Stable", "EMPTY"}}).groups.size(), 1U);
+  EXPECT_EQ(client->call(ListGroups{.states = {"Stable"}}).groups.size(), 0U);
+  EXPECT_EQ(client->call(ListGroups{.types = {"Classic"}}).groups.size(), 1U);
+  EXPECT_EQ(client->call(ListGroups{.types = {"consumer"}}).groups.size(), 0U);
+}
+
+TEST_F(KafkaGroups, LeaderEpochOfACommitIsReturned) {
+  OffsetCommit commit = commit_of(5);
+  commit.topics.at(0).partitions.at(0).leader_epoch = 2;
+  ASSERT_EQ(first_of(client->call(commit)).error, Code::kNone);
+  EXPECT_EQ(first_of(client->call(committed_offset())).leader_epoch, 2);
+  EXPECT_EQ(first_of(client->call(OffsetFetch{.group = kGroup, .topics = {}})).leader_epoch, 2);
+  ASSERT_EQ(first_of(client->call(commit_of(6))).error, Code::kNone);
+  EXPECT_EQ(first_of(client->call(committed_offset())).leader_epoch, -1);
+}
+
+TEST_F(KafkaGroups, OffsetDeleteSparesSubscribedTopics) {
+  EXPECT_EQ(delete_offsets({0}).error, Code::kGroupIdNotFound);
+  auto member = subscribe({kTopic});
+  ASSERT_EQ(first_of(client->call(commit_of(5, member))).error, Code::kNone);
+  EXPECT_EQ(first_of(delete_offsets({0})).error, Code::kGroupSubscribedToTopic);
+  leave(member);
+  member = subscribe({"other"}, "connect");
+  EXPECT_EQ(delete_offsets({0}).error, Code::kNonEmptyGroup);
+  leave(member);
+  subscribe({"other"});
+  EXPECT_EQ(first_of(delete_offsets({1})).error, Code::kNone);
+  EXPECT_EQ(first_of(delete_offsets({2})).error, Code::kUnknownTopicOrPartition);
+  EXPECT_EQ(committed(), 5);
+  EXPECT_EQ(first_of(delete_offsets({0})).error, Code::kNone);
+  EXPECT_EQ(committed(), -1);
+}
+
+TEST_F(KafkaGroups, ShardsWithoutACommitStayListedAfterTheLastMember) {
+  ASSERT_EQ(client->call(creation_of("unread", 1)).topics.at(0).error, Code::kNone);
+  const auto member = subscribe({kTopic, "unread"});
+  ASSERT_EQ(first_of(client->call(commit_of(5, member))).error, Code::kNone);
+  leave(member);
+  EXPECT_EQ(native_shards(), "app/0=5 /1=- unread/0=- ");
+  EXPECT_EQ(first_of(delete_offsets({0})).error, Code::kNone);
+  EXPECT_EQ(native_shards(), "unread/0=- ");
+}
+
+class KafkaRights : public KafkaSessions {
+ protected:
+  using Rules = std::vector<std::pair<std::string, std::string>>;
+  // The error of a valid request of each kind, by key.
+  using Errors = std::map<std::int16_t, Code>;
+
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(KafkaSessions::SetUp());
+    ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);
+    client = log_in("ada", {{"admin", ""}});
+  }
+  static std::string token_of(const std::string& user, const std::string& key) {
+    return '\0' + user + '\0' + key;
+  }
+  std::string add_user(const std::string& name, const Rules& rules, std::uint64_t write_rate = 0) {
+    wire::Request request;
+    wire::User& user = *request.mutable_users()->mutable_add();
+    user.set_name(name);
+    user.set_write_rate(write_rate);
+    for (const auto& [right, names] : rules) {
+      wire::Rule& rule = *user.add_rules();
+      rule.set_right(right);
+      rule.set_names(names);
+    }
+    return token_of(name, node->call(request).value().response.users().key());
+  }
+  std::unique_ptr<MemoryClient> log_in(const std::string& name, const Rules& rules,
+                                       std::uint64_t write_rate = 0) {
+    auto user = connect();
+    EXPECT_EQ(user->call(SaslHandshake{.mechanism = "PLAIN"}).error, Code::kNone);
+    EXPECT_EQ(user->call(SaslAuthenticate{.token = {add_user(name, rules, write_rate)}}).error,
+              Code::kNone);
+    return user;
+  }
+
+  static Errors try_everything(MemoryClient& user) {
+    Errors errors;
+    const auto ask = [&]<class Request>(Request request, auto error_in) {
+      errors[header_of<Request>().key] = error_in(user.call(std::move(request)));
+    };
+    const auto whole = [](const auto& reply) { return reply.error; };
+    const auto partition = [](const auto& reply) { return first_of(reply).error; };
+    const auto topic = [](const auto& reply) { return reply.topics.at(0).error; };
+    const auto resource = [](const auto& reply) { return reply.resources.at(0).error; };
+    const auto group = [](const auto& reply) { return reply.groups.at(0).error; };
+    ask(produce_of(testing::make_batch(1, std::nullopt)), partition);
+    ask(fetch_of({0}), partition);
+    ask(offset_at(ListOffsets::kLatest), partition);
+    ask(Metadata{.topics = std::vector<std::string>{kTopic}}, topic);
+    ask(commit_of(6), partition);
+    ask(committed_offset(), [](const auto& reply) {
+      return reply.topics.empty() ? reply.error : first_of(reply).error;
+    });
+    ask(FindCoordinator{.group = kGroup}, whole);
+    ask(join_of("invented"), whole);
+    ask(heartbeat_of({}), whole);
+    ask(LeaveGroup{.group = kGroup, .member = {}, .members = {}}, whole);
+    ask(sync_of({}), whole);
+    ask(DescribeGroups{.groups = {kGroup}}, group);
+    ask(ListGroups(), whole);
+    ask(creation_of("app2", 1), topic);
+    ask(DeleteRecords{.topics = in_topic<DeleteRecords::Partition>({{.offset = 0}})}, partition);
+    ask(InitProducerId(), whole);
+    ask(DescribeConfigs{.resources = {{.type = kTopicResource, .name = kTopic, .settings = {}}}},
+        resource);
+    ask(AlterConfigs{.resources = {{.type = kTopicResource, .name = kTopic, .settings = {}}}},
+        resource);
+    ask(
+        IncrementalAlterConfigs{
+            .resources = {{.type = kTopicResource, .name = kTopic, .changes = {}}}},
+        resource);
+    ask(CreatePartitions{.topics = {{.name = kTopic, .partitions = 3, .placements = {}}}}, topic);
+    ask(OffsetDelete{.group = kGroup, .topics = in_topic<std::int32_t>({0})}, whole);
+    ask(DescribeLogDirs(), [](const auto& reply) { return reply.directories.at(0).error; });
+    ask(DeleteGroups{.groups = {kGroup}}, group);
+    ask(DeleteTopics{.topics = {kTopic}}, topic);
+    return errors;
+  }
+  // The names of the requests that are not refused. A new kind of request fails here until it is
+  // tried above.
+  static std::string allowed(MemoryClient& user) {
+    const Errors errors = try_everything(user);
+    std::string names;
+    for (const Api& api : apis()) {
+      const bool needs_no_login = api.key == header_of<SaslHandshake>().key ||
+                                  api.key == kApiVersionsKey || api.key == kSaslAuthenticateKey;
+      if (needs_no_login) continue;
+      const Code code = errors.at(api.key);
+      if (code >= Code::kTopicAuthorizationFailed && code <= Code::kClusterAuthorizationFailed)
+        continue;
+      names += (names.empty() ? "" : " ") + std::string(api.name);
+    }
+    return names;
+  }
+};
+
+TEST_F(KafkaRights, EveryRequestRefusesAStranger) {
+  const auto stranger = connect();
+  EXPECT_EQ(allowed(*stranger), "");
+  for (const auto& topic : stranger->call(Metadata()).topics) EXPECT_NE(topic.name, kTopic);
+  EXPECT_EQ(committed(), 5);
+  EXPECT_EQ(first_of(client->call(offset_at(ListOffsets::kLatest))).offset, 0);
+  stranger->write(encoded(static_cast<std::int32_t>(net::kUnauthenticatedBytesMax + 1), 0));
+  EXPECT_TRUE(stranger->ended());
+}
+
+TEST_F(KafkaRights, RightsOnOtherNamesShowNothing) {
+  const auto eve =
+      log_in("eve", {{"read", "web*"}, {"write", "web*"}, {"manage", "web*"}, {"group", "web*"}});
+  EXPECT_EQ(allowed(*eve), "ListGroups InitProducerId DescribeLogDirs");
+  EXPECT_TRUE(eve->call(ListGroups()).groups.empty());
+  EXPECT_TRUE(eve->call(Metadata()).topics.empty());
+  EXPECT_EQ(eve->call(Metadata{.topics = std::vector<std::string>{"missing"}}).topics.at(0).error,
+            Code::kTopicAuthorizationFailed);
+  const auto member = log_in("member", {{"group", kGroup}});
+  EXPECT_TRUE(member->call(OffsetFetch{.group = kGroup, .topics = {}}).topics.empty());
+}
+
+TEST_F(KafkaRights, EachRightAllowsItsRequests) {
+  EXPECT_EQ(allowed(*log_in("w", {{"write", "app*"}})),
+            "Produce Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
+  EXPECT_EQ(allowed(*log_in("r", {{"read", "app*"}})),
+            "Fetch ListOffsets Metadata ListGroups InitProducerId DescribeConfigs DescribeLogDirs");
+  EXPECT_EQ(allowed(*log_in("g", {{"group", kGroup}})),
+            "FindCoordinator JoinGroup Heartbeat LeaveGroup SyncGroup DescribeGroups ListGroups "
+            "InitProducerId DescribeLogDirs DeleteGroups OffsetDelete");
+  EXPECT_EQ(
+      allowed(*log_in("m", {{"manage", "app*"}})),
+      "Metadata ListGroups CreateTopics DeleteTopics DeleteRecords InitProducerId "
+      "DescribeConfigs AlterConfigs DescribeLogDirs CreatePartitions IncrementalAlterConfigs");
+}
+
+TEST_F(KafkaRights, OffsetDeleteNeedsTheRightToReadTheTopic) {
+  const OffsetDelete request{.group = kGroup, .topics = in_topic<std::int32_t>({0})};
+  EXPECT_EQ(first_of(log_in("g", {{"group", kGroup}})->call(request)).error,
+            Code::kTopicAuthorizationFailed);
+  EXPECT_EQ(committed(), 5);
+}
+
+TEST_F(KafkaRights, OnlyAWriterCreatesAMissingTopic) {
+  const Metadata request{.topics = std::vector<std::string>{"new"}};
+  EXPECT_EQ(log_in("r", {{"read", "*"}})->call(request).topics.at(0).error,
+            Code::kUnknownTopicOrPartition);
+  EXPECT_EQ(log_in("w", {{"write", "*"}})->call(request).topics.at(0).error, Code::kNone);
+}
+
+TEST_F(KafkaRights, AWrongKeyEndsTheConnection) {
+  const std::string right = add_user("ben", {{"read", "*"}});
+  for (const std::string& token :
+       {token_of("ben", "wrong"), token_of("ben", ""), "ada" + right, std::string("ben")}) {
+    const auto user = connect();
+    ASSERT_EQ(user->call(SaslHandshake{.mechanism = "PLAIN"}).error, Code::kNone);
+    user->write(user->frame(SaslAuthenticate{.token = {token}}));
+    user->send(fetch_of({0}));
+    EXPECT_EQ(user->receive<SaslAuthenticate>().error, Code::kSaslAuthenticationFailed);
+    EXPECT_EQ(user->next_frame(), std::nullopt);
+  }
+}
+
+TEST_F(KafkaRights, OldClientsSendTheirTokenWithoutAHeader) {
+  const auto user = connect();
+  ASSERT_EQ(user->call(SaslHandshake{.mechanism = "PLAIN"}, 0).error, Code::kNone);
+  user->write(encoded(Blob{add_user("ben", {{"read", "*"}})}, 0));
+  EXPECT_EQ(user->next_frame(), "");
+  EXPECT_EQ(first_of(user->call(fetch_of({0}))).error, Code::kNone);
+}
+
+TEST_F(KafkaRights, AUserThatIsRemovedWhileItWaitsGetsNoRecords) {
+  const auto reader = wait_for(1, log_in("ben", {{"read", "*"}}));
+  wire::Request removal;
+  removal.mutable_users()->set_remove("ben");
+  ASSERT_TRUE(node->call(removal).value().response.has_users());
+  ASSERT_EQ(produce(1), Code::kNone);
+  const auto fetched = first_of(reader->receive<Fetch>());
+  EXPECT_EQ(fetched.error, Code::kTopicAuthorizationFailed);
+  EXPECT_TRUE(fetched.records.pieces.empty());
+}
+
+TEST_F(KafkaRights, AUserAboveItsRateIsDelayedAndNotRefused) {
+  const std::size_t size = testing::make_batch(5000, std::nullopt).size();
+  client = log_in("ben", {{"write", "*"}}, size);
+  const std::int64_t before = now();
+  for (int i = 0; i < 20; ++i) ASSERT_EQ(produce(5000), Code::kNone);
+  EXPECT_GT(now(), before + 8 * net::kSecond);
+  EXPECT_LT(now(), before + 21 * net::kSecond);
+}
+
+}  // namespace
+}  // namespace lignum::server::kafka

@@ -1,0 +1,131 @@
+#pragma once
+
+// What tests of moves share: inner clients for the nodes of a SimCluster, and their requests.
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/call.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/group/meta/meta_group.h"
+#include "server/service/call.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server::testing {
+
+// Brings each request of a node to the leader of its group, once. All nodes that have asked must
+// stay up while it lives.
+class InnerClients {
+ public:
+  explicit InnerClients(SimCluster& cluster) : cluster_(cluster) {
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      if (!cluster.up(i)) continue;
+      cluster.node(i).host().router().set_inner_client(
+          [this](net::Call call, std::int64_t /*limit_us*/) {
+            calls_.push_back({.call = std::move(call)});
+          });
+    }
+  }
+
+  // Requests for which this is true fail.
+  std::function<bool(const wire::Request&)> loses = [](const wire::Request&) { return false; };
+
+  void advance(std::int64_t microseconds) {
+    for (const std::int64_t end = cluster_.now() + microseconds; cluster_.now() < end;) {
+      while (deliver()) cluster_.run();
+      cluster_.advance(kStepUs);
+    }
+  }
+  // The answer, within the deadline of the request.
+  Answer call(std::size_t node, wire::Request request, std::vector<std::byte> payload = {}) {
+    if (request.deadline_ms() == 0) request.set_deadline_ms(5000);
+    const Pending pending = cluster_.node(node).send(std::move(request), std::move(payload));
+    cluster_.run();
+    for (int i = 0; i < 1000 && !*pending; ++i) advance(kStepUs);
+    return std::move(*pending).value_or(failure(Error(Errc::kInternal, "no answer")));
+  }
+
+ private:
+  static constexpr std::int64_t kStepUs = 10'000;
+  struct Open {
+    net::Call call;
+    Pending pending{};
+  };
+
+  // False if nothing has happened.
+  bool deliver() {
+    bool any = false;
+    for (Open& open : std::exchange(calls_, {})) {
+      if (open.pending == nullptr) {
+        open.pending = send(open.call);
+        any = true;
+      }
+      const std::optional<Answer>& answer = *open.pending;
+      if (!answer) {
+        calls_.push_back(std::move(open));
+        continue;
+      }
+      std::vector<std::byte> bytes;
+      for (const Payload& piece : answer->payload) {
+        bytes.insert(bytes.end(), piece.bytes().begin(), piece.bytes().end());
+      }
+      open.call.done({.error = net::failure_of(answer->response),
+                      .response = answer->response,
+                      .payload = Payload(std::move(bytes))});
+      any = true;
+    }
+    return any;
+  }
+
+  Pending send(const net::Call& call) {
+    const std::optional<std::size_t> to =
+        call.address.empty() ? cluster_.leader(GroupId(call.request.group()))
+                             : std::stoul(call.address.substr(call.address.find(':') + 1)) - 1;
+    if (!to || !cluster_.up(*to) || loses(call.request)) {
+      return std::make_shared<std::optional<Answer>>(failure(Error(Errc::kTimeout, "lost")));
+    }
+    const Bytes payload = call.payload.bytes();
+    return cluster_.node(*to).send_as(Caller::node(), call.request,
+                                      {payload.begin(), payload.end()});
+  }
+
+  SimCluster& cluster_;
+  std::vector<Open> calls_;
+};
+
+inline wire::Request move_request(const std::string& stream, std::uint32_t shard, GroupId to) {
+  wire::Request request;
+  wire::MoveWish& wish = *request.mutable_shards()->mutable_move();
+  wish.set_stream(stream);
+  wish.set_shard(shard);
+  wish.set_group(to.value());
+  return request;
+}
+
+// Tells the catalogue the addresses and versions of the nodes, as their connections would.
+inline void greet(SimCluster& cluster, std::uint32_t version = net::kCommandVersion) {
+  for (std::size_t to = 0; to < cluster.size(); ++to) {
+    if (!cluster.up(to)) continue;
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      const net::NodeRoute node{.replica = cluster.cell(i).self,
+                                .address = "sim:" + std::to_string(i + 1),
+                                .command_version = i == 0 ? version : net::kCommandVersion};
+      cluster.node(to).host().router().on_meta([node](MetaGroup& meta) { meta.note_node(node); });
+    }
+  }
+  cluster.advance(1'000'000);
+}
+
+}  // namespace lignum::server::testing

@@ -1,0 +1,126 @@
+// Which clock is wrong, as far as the nodes can know.
+
+#include "server/peer/clock_offset_monitor.h"
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "raft/base/types.h"
+#include "server/base/env.h"
+
+namespace lignum::server {
+namespace {
+
+constexpr std::int64_t kSecond = 1'000'000;
+constexpr std::int64_t kHour = 3600 * kSecond;
+
+// Nodes whose clocks are ahead of the true time by so much, and messages that take a while.
+class Clocks : public testing::Test {
+ protected:
+  void make(const std::vector<std::int64_t>& ahead_us) {
+    ahead_us_ = ahead_us;
+    for (std::uint32_t i = 1; i <= ahead_us.size(); ++i) {
+      watches_.push_back(std::make_unique<ClockWatch>(NodeId(i)));
+    }
+  }
+  [[nodiscard]] Now now(std::size_t i) const {
+    // Monotonic clocks begin when their machines do.
+    return {.wall_us = true_us_ + ahead_us_[i],
+            .monotonic_us = true_us_ + static_cast<std::int64_t>(i) * kHour};
+  }
+  // Every node sends its reading to each other one, which takes `delay_us`.
+  void exchange(std::int64_t delay_us = 1000) {
+    for (std::size_t from = 0; from < watches_.size(); ++from) {
+      for (std::size_t to = 0; to < watches_.size(); ++to) {
+        if (from == to) continue;
+        const auto reading = watches_[from]->reading_for(id(to), now(from));
+        true_us_ += delay_us;
+        watches_[to]->hear(id(from), reading, now(to));
+      }
+    }
+  }
+  [[nodiscard]] static NodeId id(std::size_t i) {
+    return NodeId(static_cast<std::uint32_t>(i) + 1);
+  }
+  // What the node logs.
+  [[nodiscard]] std::string lines(std::size_t i) {
+    std::string all;
+    for (const std::string& line : watches_[i]->changes(now(i))) all += line + "\n";
+    return all;
+  }
+  [[nodiscard]] std::int64_t own(std::size_t i) const { return *watches_[i]->own(now(i)); }
+
+  std::vector<std::int64_t> ahead_us_;
+  std::int64_t true_us_ = 1'700'000'000 * kSecond;
+  std::vector<std::unique_ptr<ClockWatch>> watches_;
+};
+
+TEST_F(Clocks, TheOneThatIsWrongIsNamedByAll) {
+  make({0, kHour, 20'000});
+  exchange();
+  exchange();
+  EXPECT_EQ(lines(0).find("the clock of node 2 is 1h ahead of those of the other nodes"), 0U);
+  EXPECT_EQ(lines(1).find("the clock of this node is 1h ahead of those of the other nodes"), 0U);
+  EXPECT_EQ(lines(2).find("the clock of node 2 is 1h ahead of"), 0U);
+  EXPECT_EQ(lines(0), "") << "said once";
+  EXPECT_NEAR(static_cast<double>(own(1)), kHour, 50'000);
+  EXPECT_LT(own(0), 50'000);
+
+  // So that its records get the right time meanwhile.
+  EXPECT_EQ(watches_[1]->own_error(now(1)), own(1));
+  EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt);
+
+  ahead_us_[1] = 0;
+  exchange();
+  exchange();
+  EXPECT_EQ(lines(0), "the clock of node 2 agrees with those of the other nodes again\n");
+  EXPECT_EQ(lines(1), "the clock of this node agrees with those of the other nodes again\n");
+  EXPECT_EQ(watches_[1]->own_error(now(1)), std::nullopt);
+}
+
+TEST_F(Clocks, ASecondIsTooMuch) {
+  make({0, 0, -kSecond - 100'000});
+  exchange();
+  exchange();
+  EXPECT_TRUE(lines(0).contains("the clock of node 3 is 1s")) << lines(0);
+  EXPECT_TRUE(lines(2).contains("behind those of the other nodes"));
+}
+
+TEST_F(Clocks, ASlowNetworkIsNoWrongClock) {
+  make({0, 0, 0});
+  for (int i = 0; i < 5; ++i) {
+    exchange(4 * kSecond);
+    for (std::size_t node = 0; node < 3; ++node) EXPECT_EQ(lines(node), "");
+  }
+}
+
+TEST_F(Clocks, OfTwoThatDifferBothMayBeWrong) {
+  make({0, kHour});
+  exchange();
+  exchange();
+  EXPECT_EQ(lines(0).find("the clock of node 2 is 1h ahead of that of this node, and no"), 0U);
+  EXPECT_EQ(lines(1).find("the clock of node 1 is 1h behind that of this node, and no"), 0U);
+  EXPECT_EQ(lines(1), "") << "said once";
+  EXPECT_NEAR(static_cast<double>(own(0)), -kHour, 50'000);
+  EXPECT_NEAR(static_cast<double>(own(1)), kHour, 50'000);
+  EXPECT_EQ(watches_[0]->own_error(now(0)), std::nullopt) << "nobody knows which one is wrong";
+}
+
+TEST_F(Clocks, ANodeThatIsSilentSaysNothingAboutTheTime) {
+  make({0, kHour});
+  exchange();
+  exchange();
+  ASSERT_TRUE(watches_[0]->own(now(0)));
+  true_us_ += ClockWatch::kFreshUs + kSecond;
+  EXPECT_FALSE(watches_[0]->own(now(0)));
+  EXPECT_EQ(lines(0), "");
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,412 @@
+// Links between nodes without their sockets: who is let in, and in which order messages leave.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/peer/peer_message.h"
+#include "net/peer/raft_codec.h"
+#include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
+#include "net/wire/cluster_lineage.h"
+#include "net/wire/message.h"
+#include "net/wire/session.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/messages.h"
+#include "server/peer/address_book.h"
+#include "server/peer/inbound_session.h"
+#include "server/peer/join.h"
+#include "server/peer/outbound_session.h"
+#include "storage/format/checksums.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/node/identity_file.h"
+
+namespace lignum::server {
+namespace {
+
+constexpr ReplicaId kOne{.node = NodeId(1), .incarnation = NodeIncarnation(11)};
+constexpr ReplicaId kTwo{.node = NodeId(2), .incarnation = NodeIncarnation(22)};
+
+net::PeerMessage heartbeat() {
+  return {.group = GroupId(1),
+          .incarnation = GroupIncarnation(5),
+          .body = raft::Message{
+              .from = kOne, .to = kTwo, .recovery = 0, .body = raft::Heartbeat{.term = Term(3)}}};
+}
+
+net::PeerMessage entries(std::size_t bytes) {
+  Entry entry;
+  entry.header.group = GroupIncarnation(5);
+  entry.header.index = Index(1);
+  entry.header.term = Term(1);
+  entry.payload = Payload(std::vector<std::byte>(bytes));
+  entry.header.payload_bytes = static_cast<std::uint32_t>(bytes);
+  entry.header.payload_crc = crc32c(entry.payload.bytes());
+  return {.group = GroupId(1),
+          .incarnation = GroupIncarnation(5),
+          .body = raft::Message{
+              .from = kOne,
+              .to = kTwo,
+              .recovery = 0,
+              .body = raft::AppendEntries{.term = Term(1), .entries = {std::move(entry)}}}};
+}
+
+// Takes everything that waits, in pieces of at most `step` bytes, and cuts it into messages.
+std::vector<net::PeerMessage> drain(PeerQueue& queue, std::size_t step = 1000) {
+  net::MessageReader reader(net::kPeerLimits);
+  std::vector<net::PeerMessage> all;
+  std::array<Bytes, 4> pieces;
+  while (queue.output(pieces) > 0) {
+    const Bytes piece = pieces[0].first(std::min(step, pieces[0].size()));
+    std::size_t copied = 0;
+    while (copied < piece.size()) {
+      const std::span<std::byte> room = reader.prepare();
+      const std::size_t count = std::min(room.size(), piece.size() - copied);
+      std::memcpy(room.data(), piece.data() + copied, count);
+      reader.commit(count);
+      copied += count;
+    }
+    queue.sent(piece.size());
+    while (true) {
+      auto next = reader.next();
+      EXPECT_TRUE(next);
+      if (!next || !*next) break;
+      auto message = net::decode_peer_message((*next)->header, (*next)->payload);
+      EXPECT_TRUE(message) << message.error().describe();
+      if (message) all.push_back(std::move(*message));
+    }
+  }
+  return all;
+}
+
+bool is_heartbeat(const net::PeerMessage& message) {
+  const auto& raft = std::get<raft::Message>(message.body);
+  return std::holds_alternative<raft::Heartbeat>(raft.body);
+}
+
+TEST(PeerQueue, HeartbeatsOvertakeEntriesThatHaveNotBegunToLeave) {
+  PeerQueue queue;
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(queue.push(entries(100'000)));
+  ASSERT_TRUE(queue.push(heartbeat()));
+  const auto sent = drain(queue);
+  ASSERT_EQ(sent.size(), 6U);
+  EXPECT_FALSE(is_heartbeat(sent[0]));
+  EXPECT_TRUE(is_heartbeat(sent[1]));
+  EXPECT_TRUE(queue.empty());
+}
+
+TEST(PeerQueue, WhenFullItRefusesTheNewestAndKeepsHeartbeatsMoving) {
+  PeerQueue queue;
+  std::size_t taken = 0;
+  while (queue.push(entries(8'000'000))) ++taken;
+  EXPECT_GE(taken, PeerQueue::kBulkBytesMax / 8'000'000 - 1);
+  EXPECT_TRUE(queue.push(heartbeat()));
+  EXPECT_EQ(drain(queue, 1'000'000).size(), taken + 1);
+}
+
+class PeerHello : public testing::Test {
+ protected:
+  [[nodiscard]] Result<net::NodeRoute> greet(const net::NodeRoute& from) const {
+    return check_peer_hello(peer_hello(cluster, from, kTwo.node), self, members);
+  }
+  static Errc refused(const Result<net::NodeRoute>& heard) {
+    EXPECT_FALSE(heard);
+    return heard ? Errc::kInternal : heard.error().code();
+  }
+
+  storage::ClusterId cluster{.bytes = {std::byte{7}}};
+  storage::NodeIdentity self{
+      .cluster = cluster, .node = kTwo.node, .incarnation = kTwo.incarnation, .members = {}};
+  net::NodeRoute one{.replica = kOne, .address = "127.0.0.1:7400", .start = 4, .start_mark = 9};
+  std::vector<net::NodeRoute> members = {one};
+};
+
+TEST_F(PeerHello, AMemberIsLetIn) {
+  const auto heard = greet(one);
+  ASSERT_TRUE(heard) << heard.error().describe();
+  EXPECT_EQ(*heard, one);
+  one.start = 5;
+  one.start_mark = 1;
+  EXPECT_TRUE(greet(one));
+}
+
+TEST_F(PeerHello, AnotherClusterIsRefused) {
+  cluster.bytes[0] = std::byte{8};
+  EXPECT_EQ(refused(greet(one)), Errc::kPermissionDenied);
+}
+
+TEST_F(PeerHello, AnOldCopyIsRefused) {
+  net::NodeRoute copy = one;
+  copy.start = 3;
+  EXPECT_EQ(refused(greet(copy)), Errc::kCorrupt);
+  // Started as often as the original, but not the same start.
+  copy.start = 4;
+  copy.start_mark = 10;
+  EXPECT_EQ(refused(greet(copy)), Errc::kCorrupt);
+}
+
+TEST_F(PeerHello, ANodeThatIsTooOldForTheClusterIsRefusedAtItsFirstHello) {
+  members[0].command_version = 3;
+  net::NodeRoute joined{.replica = {.node = NodeId(3), .incarnation = NodeIncarnation(33)}};
+  members.push_back(joined);
+  joined.address = "127.0.0.1:7420";
+  joined.command_version = 2;
+  const auto heard = greet(joined);
+  ASSERT_EQ(refused(heard), Errc::kUnsupported);
+  EXPECT_TRUE(heard.error().message().contains("older version")) << heard.error().message();
+  joined.command_version = 3;
+  EXPECT_TRUE(greet(joined));
+  // A member stays one.
+  one.command_version = 2;
+  EXPECT_TRUE(greet(one));
+}
+
+TEST(StartNumber, GoesOnAfterTheDamageOfOneFile) {
+  jepsen::SimDisk disk;
+  const auto root = disk.root();
+  EXPECT_EQ(count_start(*root, 7).value().number, 1U);
+  EXPECT_EQ(count_start(*root, 7).value().number, 2U);
+  constexpr std::string_view kRubbish = "twelve bytes";
+  const Bytes rubbish = std::as_bytes(std::span(kRubbish));
+  ASSERT_TRUE(storage::replace_file(*root, storage::kStartsFileName, rubbish));
+  EXPECT_EQ(count_start(*root, 7).value().number, 3U);
+  ASSERT_TRUE(storage::replace_file(*root, storage::kStartsCopyName, rubbish));
+  EXPECT_EQ(count_start(*root, 7).value().number, 4U);
+}
+
+TEST(AddressFile, KeepsWhatMakesSense) {
+  jepsen::SimDisk disk;
+  const auto root = disk.root();
+  const NodeAddresses addresses = {{NodeId(2), "10.0.0.2:7400"}, {NodeId(3), "[::1]:7400"}};
+  EXPECT_EQ(AddressFile(*root).load().value(), NodeAddresses());
+  ASSERT_TRUE(AddressFile(*root).store(addresses));
+  EXPECT_EQ(AddressFile(*root).load().value(), addresses);
+  constexpr std::string_view kOdd = "2 10.0.0.2:7400\nx\n0 a:1\n4 nowhere\n3 [::1]:7400";
+  ASSERT_TRUE(
+      storage::replace_file(*root, storage::kAddressesFileName, std::as_bytes(std::span(kOdd))));
+  EXPECT_EQ(AddressFile(*root).load().value(), addresses);
+}
+
+constexpr NodeId kThree{3};
+
+TEST(AddressBook, TheAddressOfTheLatestStartIsRight) {
+  AddressBook book;
+  EXPECT_TRUE(book.learn({.node = kThree, .address = "old:1", .start = 4}));
+  EXPECT_TRUE(book.learn({.node = kThree, .address = "new:1", .start = 5}));
+  // A node that was away passes on what it knew.
+  EXPECT_FALSE(book.learn({.node = kThree, .address = "old:1", .start = 4}));
+  // Started again at the same place.
+  EXPECT_FALSE(book.learn({.node = kThree, .address = "new:1", .start = 6}));
+  EXPECT_EQ(book.find(kThree), "new:1");
+  EXPECT_EQ(book.places(kThree), std::vector<std::string>{"new:1"});
+}
+
+TEST(AddressBook, GuessesAreTriedUntilTheNodeReportsItsAddress) {
+  using Places = std::vector<std::string>;
+  AddressBook book;
+  static_cast<void>(book.learn({.node = kThree, .address = "old:1", .start = 4}));
+  book.guess(kThree, "edited:1");
+  book.set_meeting_point("join:1");
+  EXPECT_EQ(book.places(kThree), (Places{"edited:1", "old:1", "join:1"}));
+  EXPECT_EQ(book.places(NodeId(9)), Places{"join:1"});
+  // Others still pass on the old address: that proves nothing.
+  static_cast<void>(book.learn({.node = kThree, .address = "old:1", .start = 4}));
+  EXPECT_EQ(book.find(kThree), "edited:1");
+  book.answered("join:1");
+  EXPECT_EQ(book.places(kThree), (Places{"edited:1", "old:1"}));
+  static_cast<void>(book.learn({.node = kThree, .address = "new:1", .start = 5}));
+  EXPECT_EQ(book.places(kThree), Places{"new:1"});
+}
+
+// The old address of a node may be the new one of another.
+TEST(AddressBook, TheHelloOfANodeReplacesAGuess) {
+  const net::KnownAddress hello{.node = kThree, .address = "new:1", .start = 5};
+  AddressBook empty;
+  empty.guess(kThree, "file:1");
+  EXPECT_TRUE(empty.hear(hello));
+  EXPECT_EQ(empty.find(kThree), "new:1");
+
+  AddressBook told;
+  told.guess(kThree, "file:1");
+  static_cast<void>(told.learn(hello));
+  EXPECT_EQ(told.find(kThree), "file:1");
+  static_cast<void>(told.hear({.node = kThree, .address = "old:1", .start = 4}));
+  EXPECT_EQ(told.find(kThree), "file:1");
+  static_cast<void>(told.hear(hello));
+  EXPECT_EQ(told.places(kThree), std::vector<std::string>{"new:1"});
+}
+
+TEST(AddressBook, TwoWithTheSameAddressesHaveTheSameHash) {
+  AddressBook one;
+  AddressBook two;
+  static_cast<void>(one.learn({.node = kThree, .address = "a:1", .start = 4}));
+  EXPECT_NE(one.hash(), two.hash());
+  for (const net::KnownAddress& each : one.all()) static_cast<void>(two.learn(each));
+  two.guess(kThree, "b:1");
+  EXPECT_EQ(one.hash(), two.hash());
+}
+
+// What an inlet tells its node, and functions to talk to it.
+struct Listener {
+  Listener() {
+    shared.identity.node = kTwo.node;
+    shared.admit = [this](const net::ConnectionFacts& facts,
+                          const wire::NodeHello&) -> Result<void> {
+      if (facts.has_token || (facts.local && !locked)) return {};
+      return fail(Errc::kUnauthenticated, "no token");
+    };
+    shared.mistaken = [this](NodeId node) { mistaken.push_back(node); };
+    shared.members = [] { return std::vector<net::NodeRoute>(); };
+    shared.heard = [this](const net::NodeRoute& node) { heard.push_back(node.address); };
+    shared.lost_its_way = [this](NodeId node) { lost.push_back(node); };
+    shared.news = [this](const net::NodeNews& each) { news.push_back(each); };
+    shared.receive = [this](const net::PeerMessage&) { ++received; };
+    shared.report = [this](const std::string& text) { report = text; };
+  }
+  static void feed(PeerInlet& inlet, Bytes bytes) {
+    while (!bytes.empty()) {
+      const std::span<std::byte> room = inlet.prepare();
+      const std::size_t count = std::min(room.size(), bytes.size());
+      std::memcpy(room.data(), bytes.data(), count);
+      inlet.commit(count);
+      bytes = bytes.subspan(count);
+    }
+    static_cast<void>(inlet.advance());
+  }
+
+  PeerInlet::Shared shared;
+  std::vector<std::string> heard;
+  std::vector<NodeId> lost;
+  std::vector<NodeId> mistaken;
+  // The cluster has users.
+  bool locked = false;
+  std::vector<net::NodeNews> news;
+  int received = 0;
+  std::string report;
+};
+
+std::vector<std::byte> hello_to(NodeId node) {
+  return net::encode_message(peer_hello({}, {.replica = kOne, .address = "one:1"}, node), {});
+}
+
+TEST(PeerInlet, ANodeThatLooksForAnotherOneIsRefusedButHeard) {
+  Listener here;
+  PeerInlet inlet(here.shared, {.peer = "here:1", .local = true});
+  Listener::feed(inlet, hello_to(kThree));
+  Listener::feed(inlet, net::encode_peer_message(heartbeat()).head);
+  EXPECT_TRUE(inlet.broken());
+  EXPECT_EQ(here.received, 0);
+  EXPECT_EQ(here.heard, std::vector<std::string>{"one:1"});
+  EXPECT_EQ(here.lost, std::vector<NodeId>{kOne.node});
+  // That is no trouble.
+  EXPECT_EQ(here.report, "");
+}
+
+TEST(PeerInlet, NewsDoNotGoToTheGroups) {
+  Listener here;
+  PeerInlet inlet(here.shared, {.peer = "here:1", .local = true});
+  Listener::feed(inlet, hello_to(kTwo.node));
+  const net::NodeNews news{.from = kOne,
+                           .to = kTwo,
+                           .clock = {.wall_us = 7, .monotonic_us = 8, .echo_us = 0, .held_us = 9},
+                           .addresses_hash = 10,
+                           .addresses = {{.node = kThree, .address = "three:1", .start = 4}}};
+  Listener::feed(inlet, net::encode_peer_message({.group = kMetaGroup, .body = news}).head);
+  ASSERT_EQ(here.news.size(), 1U) << here.report;
+  EXPECT_EQ(here.news[0].clock, news.clock);
+  EXPECT_EQ(here.news[0].addresses_hash, 10U);
+  EXPECT_EQ(here.news[0].addresses, news.addresses);
+  EXPECT_EQ(here.received, 0);
+}
+
+TEST(PeerInlet, NothingIsHeardBeforeAHelloThatIsAccepted) {
+  Listener here;
+  PeerInlet::Shared& shared = here.shared;
+  const auto feed = Listener::feed;
+  const auto hello = hello_to(kTwo.node);
+  const auto message = net::encode_peer_message(heartbeat()).head;
+
+  PeerInlet rude(shared, {.peer = "here:1", .local = true});
+  feed(rude, message);
+  EXPECT_TRUE(rude.broken());
+  EXPECT_EQ(here.received, 0);
+  EXPECT_TRUE(here.report.contains("refused")) << here.report;
+
+  PeerInlet polite(shared, {.peer = "here:2", .local = true});
+  feed(polite, hello);
+  feed(polite, message);
+  EXPECT_FALSE(polite.broken());
+  EXPECT_EQ(here.heard.size(), 1U);
+  EXPECT_EQ(here.received, 1);
+
+  PeerInlet stranger(shared, {.peer = "there:1", .local = false});
+  feed(stranger, hello);
+  EXPECT_TRUE(stranger.broken());
+  EXPECT_TRUE(here.report.contains("no token")) << here.report;
+  EXPECT_EQ(here.heard.size(), 1U);
+
+  // In the name of another node than the one that said hello.
+  net::PeerMessage forged = heartbeat();
+  std::get<raft::Message>(forged.body).from = kTwo;
+  feed(polite, net::encode_peer_message(forged).head);
+  EXPECT_TRUE(polite.broken());
+  EXPECT_EQ(here.received, 1);
+}
+
+// A node that is told so ends if it has just begun a cluster.
+TEST(PeerInlet, OnlyANodeThatIsLetInSaysThatThisOneIsOfTheWrongCluster) {
+  Listener here;
+  here.shared.identity.cluster.bytes[0] = std::byte{1};
+  PeerInlet stranger(here.shared, {.peer = "there:1", .local = false});
+  Listener::feed(stranger, hello_to(kThree));
+  EXPECT_TRUE(stranger.broken());
+  EXPECT_TRUE(here.mistaken.empty());
+  PeerInlet member(here.shared, {.peer = "there:1", .local = false, .has_token = true});
+  Listener::feed(member, hello_to(kThree));
+  EXPECT_TRUE(member.broken());
+  EXPECT_EQ(here.mistaken, std::vector<NodeId>{kThree});
+}
+
+// kCorrupt makes the other node stop. This one goes on, even if it has no streams.
+TEST(PeerInlet, ANodeOfAReplacedClusterIsToldToStop) {
+  Listener here;
+  const std::string id = net::successor_id(std::string(16, '\0'), 1);
+  std::memcpy(here.shared.identity.cluster.bytes.data(), id.data(), id.size());
+  PeerInlet old(here.shared, {.peer = "there:1", .local = false, .has_token = true});
+  Listener::feed(old, hello_to(kTwo.node));
+  EXPECT_TRUE(old.broken());
+  EXPECT_TRUE(here.mistaken.empty());
+  const wire::Request hello = peer_hello({}, {.replica = kOne, .address = "one:1"}, kTwo.node);
+  EXPECT_EQ(check_peer_hello(hello, here.shared.identity, {}).error().code(), Errc::kCorrupt);
+}
+
+TEST(PeerInlet, ConnectionsWithoutProofEndWhenTheClusterGetsUsers) {
+  Listener here;
+  PeerInlet plain(here.shared, {.peer = "here:1", .local = true});
+  PeerInlet proved(here.shared, {.peer = "here:2", .local = true, .has_token = true});
+  for (PeerInlet* const inlet : {&plain, &proved}) {
+    Listener::feed(*inlet, hello_to(kTwo.node));
+    EXPECT_FALSE(inlet->on_tick(0));
+  }
+  here.locked = true;
+  EXPECT_TRUE(plain.on_tick(1));
+  EXPECT_FALSE(proved.on_tick(1));
+}
+
+}  // namespace
+}  // namespace lignum::server

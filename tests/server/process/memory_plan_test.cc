@@ -1,0 +1,90 @@
+// What memory a process may use, as control groups say, and how it is shared out.
+
+#include "server/process/resources.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <string>
+
+#include "tests/support/temporary_directory.h"
+
+namespace lignum::server {
+namespace {
+
+constexpr std::uint64_t kMiB = std::uint64_t{1} << 20;
+
+class MemoryLimitTest : public ::testing::Test {
+ protected:
+  void SetUp() override { write("proc/meminfo", "MemTotal:        1048576 kB\nMemFree: 1 kB\n"); }
+  void write(const std::string& file, const std::string& text) {
+    const std::filesystem::path path = root_ / file;
+    std::filesystem::create_directories(path.parent_path());
+    std::ofstream(path) << text;
+  }
+  [[nodiscard]] std::uint64_t limit() const { return memory_limit(root_) / kMiB; }
+
+  const TemporaryDirectory scratch_;
+  const std::filesystem::path root_ = scratch_.path();
+};
+
+TEST_F(MemoryLimitTest, IsTheMachinesWithoutControlGroups) {
+  EXPECT_EQ(limit(), 1024U);
+  std::filesystem::remove_all(root_ / "proc");
+  EXPECT_EQ(memory_limit(root_), 0U);
+}
+
+TEST_F(MemoryLimitTest, OfVersion2IsTheLowestOnTheWayUp) {
+  write("proc/self/cgroup", "0::/system.slice/logd.service\n");
+  write("proc/self/mountinfo", "30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n");
+  write("sys/fs/cgroup/system.slice/logd.service/memory.max", "max\n");
+  EXPECT_EQ(limit(), 1024U);
+  write("sys/fs/cgroup/system.slice/memory.max", "268435456\n");
+  EXPECT_EQ(limit(), 256U);
+  write("sys/fs/cgroup/system.slice/logd.service/memory.high", "134217728\n");
+  EXPECT_EQ(limit(), 128U);
+  write("sys/fs/cgroup/other/memory.max", "1\n");
+  EXPECT_EQ(limit(), 128U);
+}
+
+TEST_F(MemoryLimitTest, OfVersion1IsReadWhereTheControllerIsMounted) {
+  write("proc/self/cgroup", "9:cpu,cpuacct:/elsewhere\n4:memory:/one/two\n0::/\n");
+  write("proc/self/mountinfo",
+        "36 32 0:33 / /sys/fs/cgroup/memory rw,relatime - cgroup cgroup rw,memory\n"
+        "42 32 0:39 / /sys/fs/cgroup/unified rw,relatime - cgroup2 cgroup2 rw\n");
+  write("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
+  write("sys/fs/cgroup/memory/one/memory.limit_in_bytes", "209715200\n");
+  write("sys/fs/cgroup/memory/one/two/memory.limit_in_bytes", "9223372036854771712\n");
+  EXPECT_EQ(limit(), 200U);
+}
+
+// The path is the one outside, and the mount shows what lies below it.
+TEST_F(MemoryLimitTest, InsideAContainerIsFoundUnderAnotherName) {
+  write("proc/self/cgroup", "4:memory:/docker/abc\n");
+  write("proc/self/mountinfo",
+        "36 32 0:33 /docker/abc /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n");
+  write("sys/fs/cgroup/memory/memory.limit_in_bytes", "134217728\n");
+  EXPECT_EQ(limit(), 128U);
+}
+
+TEST(MemoryPlanTest, FitsIntoTheContainerAndTakesTheLargestMessage) {
+  constexpr std::uint64_t kMessage = 16 * kMiB;
+  for (const std::uint64_t container : {128 * kMiB, 256 * kMiB, 1024 * kMiB, std::uint64_t{0}}) {
+    const MemoryPlan plan = plan_memory(std::nullopt, container, 8);
+    if (container != 0) EXPECT_LE(plan.total, container / 4 * 3);
+    EXPECT_LE(plan.total, MemoryPlan::kDefault);
+    const bool small = container == 128 * kMiB;
+    EXPECT_GT(plan.callers / 8 * 7, (small ? kMessage / 2 : kMessage) * MemoryPlan::kCopies);
+    EXPECT_LE(MemoryPlan::kFixed + plan.cache * 9 + plan.finder + plan.logins + plan.internal +
+                  plan.callers,
+              plan.planned);
+    EXPECT_LE(plan.planned, small ? container : plan.total);
+  }
+  EXPECT_EQ(plan_memory(64 * kMiB, 256 * kMiB, 8).total, 64 * kMiB);
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,123 @@
+// Threads for work, and lines of work that keep their order.
+
+#include "server/process/work_pool.h"
+
+#include <gtest/gtest.h>
+#include <sys/resource.h>
+#include <unistd.h>
+#include <cstddef>
+
+#include <atomic>
+#include <fstream>
+#include <functional>
+#include <latch>
+#include <system_error>
+#include <thread>
+#include <vector>
+
+#include "net/rpc/reactors.h"
+#include "tests/support/stress.h"
+
+namespace lignum::server {
+namespace {
+
+void submit(WorkPool& pool, WorkPool::Item item) { ASSERT_TRUE(pool.submit(item)); }
+void submit(WorkLine& line, WorkPool::Item item) { ASSERT_TRUE(line.submit(item)); }
+
+TEST(WorkPool, RunsWhatWasSubmittedBeforeItEnds) {
+  std::atomic<int> ran = 0;
+  {
+    WorkPool pool({.threads = 3});
+    for (int i = 0; i < 100; ++i) submit(pool, [&ran] { ++ran; });
+  }
+  EXPECT_EQ(ran, 100);
+}
+
+TEST(WorkPool, RefusesBeyondItsQueue) {
+  std::latch free(1);
+  std::latch busy(1);
+  WorkPool pool({.threads = 1, .queue_max = 2});
+  submit(pool, [&] {
+    busy.count_down();
+    free.wait();
+  });
+  busy.wait();
+  submit(pool, [] {});
+  submit(pool, [] {});
+  WorkPool::Item third = [] {};
+  EXPECT_FALSE(pool.submit(third));
+  EXPECT_TRUE(third) << "it is still the caller's";
+  free.count_down();
+}
+
+// While it lives there is room for the stacks of a few more threads.
+class FewThreads {
+ public:
+  FewThreads() {
+    rlim_t pages = 0;
+    std::ifstream("/proc/self/statm") >> pages;
+    EXPECT_EQ(::getrlimit(RLIMIT_AS, &before_), 0);
+    rlimit few = before_;
+    few.rlim_cur = pages * static_cast<rlim_t>(::sysconf(_SC_PAGESIZE)) + (rlim_t{64} << 20U);
+    EXPECT_EQ(::setrlimit(RLIMIT_AS, &few), 0);
+  }
+  ~FewThreads() { ::setrlimit(RLIMIT_AS, &before_); }
+  FewThreads(const FewThreads&) = delete;
+  FewThreads& operator=(const FewThreads&) = delete;
+
+ private:
+  rlimit before_{};
+};
+
+TEST(Threads, OneThatCannotBeMadeEndsTheOthersAndNotTheProcess) {
+  if (kSanitized) GTEST_SKIP() << "sanitizers need more address space than there is";
+  const FewThreads few;
+  EXPECT_THROW(const WorkPool pool({.threads = 100}), std::system_error);
+  EXPECT_THROW(const net::Lanes lanes({.count = 100}), std::system_error);
+}
+
+TEST(WorkLine, KeepsItsOrderAndNeverOverlaps) {
+  std::atomic<int> inside = 0;
+  std::atomic<int> overlaps = 0;
+  std::vector<int> order;  // Unguarded on purpose: TSan would see two pieces at once.
+  {
+    WorkPool pool({.threads = 4});
+    WorkLine line(pool);
+    for (int i = 0; i < 1000; ++i) {
+      submit(line, [&, i] {
+        if (inside.fetch_add(1) != 0) ++overlaps;
+        order.push_back(i);
+        inside.fetch_sub(1);
+      });
+    }
+  }
+  EXPECT_EQ(overlaps, 0);
+  ASSERT_EQ(order.size(), 1000U);
+  for (int i = 0; i < 1000; ++i) EXPECT_EQ(order.at(static_cast<std::size_t>(i)), i);
+}
+
+TEST(WorkLine, OneThatNeverRunsDryLetsOthersRun) {
+  constexpr int kPieces = 100;
+  std::atomic<int> ran = 0;
+  std::atomic<int> ran_before_other = -1;
+  std::latch submitted(1);
+  {
+    WorkPool pool({.threads = 1});
+    WorkLine busy(pool);
+    WorkLine other(pool);
+    std::function<void()> piece = [&] {
+      submitted.wait();
+      if (++ran < kPieces) submit(busy, piece);
+    };
+    submit(busy, piece);
+    submit(other, [&] { ran_before_other = ran.load(); });
+    submitted.count_down();
+    // The pool ends when its queue is empty, which the line that goes on prevents.
+    while (ran < kPieces) std::this_thread::yield();
+  }
+  EXPECT_LE(ran_before_other, WorkLine::kPiecesAtOnce);
+  EXPECT_GE(ran_before_other, 0);
+}
+
+}  // namespace
+}  // namespace lignum::server

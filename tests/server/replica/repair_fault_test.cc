@@ -1,0 +1,186 @@
+// The repair of a log while something else goes wrong: answers that come late, a disk that refuses
+// a read for a moment, a second damage.
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <variant>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/peer/peer_message.h"
+#include "net/peer/repair_messages.h"
+#include "raft/base/types.h"
+#include "raft/messages.h"
+#include "server/replica/replica.h"
+#include "storage/log/log.h"
+#include "storage/log/log_position.h"
+#include "tests/server/batches.h"
+#include "tests/server/replica/repair_fixture.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::append_request;
+using testing::kGroup;
+using testing::make_batch;
+using testing::RepairTest;
+
+// A question that had an end may be answered when the question is another one, after a second
+// damage: what the answer brings is of use, but does not end the log.
+TEST_F(RepairTest, TheLateAnswerToAnotherQuestionDoesNotEndTheLog) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t leads = *leader();
+  const std::size_t victim = (leads + 1) % 3;
+  const std::size_t behind = (leads + 2) % 3;
+  // Acknowledged by the leader and the victim alone.
+  cluster.cut_off(behind);
+  fill(10);
+  storage::Log& log = replica(leads)->log();
+  const auto kept = log.read_kept(Index(0), log.durable(), std::size_t{64} << 20)();
+  ASSERT_TRUE(kept);
+  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  cluster.heal();
+  cluster.cell(victim).disk->erase(segment(victim, "1", true));
+  int late = 0;
+  cluster.on_deliver([&](net::PeerMessage& message) {
+    auto* const reply = std::get_if<net::RepairReply>(&message.body);
+    if (reply == nullptr || reply->to.node != NodeId(static_cast<std::uint32_t>(victim + 1))) {
+      return true;
+    }
+    const auto next = std::ranges::find_if(*kept, [&](const storage::KeptItem& item) {
+      return !item.skip_to && item.entry.header.index == reply->after.id.index.next();
+    });
+    if (next == kept->end()) return true;
+    reply->answer = net::RepairReply::Answer::kItems;
+    reply->items = {*next};
+    reply->end = Index();
+    ++late;
+    return true;
+  });
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.start(behind));
+  cluster.advance(20'000'000);
+  EXPECT_GT(late, 0);
+  EXPECT_EQ(replica(victim), nullptr);
+  EXPECT_FALSE(leader().has_value());
+  cluster.on_deliver([](const net::PeerMessage&) { return true; });
+  ASSERT_TRUE(cluster.start(leads));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+// An entry is on the disk of a follower, and not yet on that of the leader. The leader counts on
+// the follower, so it commits the entry when its own flush ends. A repair that ended before the
+// entry would leave it on one disk only.
+TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t leads = *leader();
+  const std::size_t victim = (leads + 1) % 3;
+  const std::size_t other = (leads + 2) % 3;
+  const Index before = cluster.status_of(victim, kGroup).durable;
+  int answers = 0;
+  cluster.on_deliver([&](const net::PeerMessage& message) {
+    if (std::holds_alternative<net::RepairReply>(message.body)) ++answers;
+    const auto* const raft = std::get_if<raft::Message>(&message.body);
+    const auto* const append =
+        raft == nullptr ? nullptr : std::get_if<raft::AppendEntries>(&raft->body);
+    return append == nullptr || append->entries.empty() || message.to() != cluster.cell(other).self;
+  });
+  cluster.node(leads).world.hold_flushes(true);
+  const auto acknowledged = cluster.node(leads).send(
+      append_request(stream, 0), make_batch(1, std::nullopt, text_of(appended++)));
+  ASSERT_TRUE(cluster.wait([&] { return cluster.status_of(victim, kGroup).durable > before; }));
+  cluster.kill(victim);
+  cluster.cell(victim).disk->erase(segment(victim, "1", true));
+  ASSERT_TRUE(cluster.start(victim));
+  cluster.advance(5'000'000);
+  EXPECT_GT(answers, 0);
+  EXPECT_EQ(replica(victim), nullptr)
+      << "its log ends at entry " << cluster.status_of(victim, kGroup).log_last.value();
+  cluster.node(leads).world.hold_flushes(false);
+  cluster.on_deliver([](const net::PeerMessage&) { return true; });
+  ASSERT_TRUE(cluster.wait([&] { return settled() && acknowledged->has_value(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+// The question waits until the leader has confirmed that it leads, which fails. The next question
+// must get an answer.
+TEST_F(RepairTest, ALeaderThatDoesNotLeadForAMomentAnswersLater) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t leads = *leader();
+  const std::size_t victim = (leads + 1) % 3;
+  const std::size_t other = (leads + 2) % 3;
+  cluster.kill(victim);
+  cluster.cell(victim).disk->erase(segment(victim, "1", true));
+  int asked = 0;
+  // Only `leads` is asked.
+  cluster.on_deliver([&](const net::PeerMessage& message) {
+    if (!std::holds_alternative<net::RepairRequest>(message.body)) return true;
+    if (message.to() == cluster.cell(other).self) return false;
+    ++asked;
+    return true;
+  });
+  cluster.cut(leads, other);
+  cluster.cut(other, leads);
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return !leader().has_value(); }));
+  EXPECT_GT(asked, 0);
+  cluster.heal();
+  ASSERT_TRUE(cluster.wait([&] {
+    const auto now = leader();
+    if (now == other) {
+      static_cast<void>(replica(other)->transfer_leadership(cluster.cell(leads).self));
+    }
+    return now == leads;
+  }));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+// Whoever cannot read what a follower needs cannot lead; the others have it.
+TEST_F(RepairTest, ALeaderWhoseSnapshotMeetsRottenBytesIsRepaired) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t leads = *leader();
+  const std::size_t victim = (leads + 1) % 3;
+  const Index had = cluster.status_of(victim, kGroup).log_last;
+  cluster.kill(victim);
+  fill(60);
+  trim(80);
+  ASSERT_TRUE(wait_until_cleaned(had));
+  ASSERT_EQ(leader(), leads);
+  hurt(leads, 90);
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return reported(leads, "group 1 halts"); }));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i, 80);
+}
+
+// Opening it again and again does not help; the others have what stood there.
+TEST_F(RepairTest, APlaceThatNoStartCanReadIsRepaired) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  ASSERT_TRUE(cluster.stop(victim));
+  // The headers of a sealed segment and of the active one.
+  for (const bool last : {false, true}) {
+    cluster.cell(victim).disk->fail({.op = jepsen::DiskOp::kRead,
+                                     .span = jepsen::FaultSpan::kUntilCleared,
+                                     .path_part = segment(victim, "1", last),
+                                     .byte = std::uint64_t{0}});
+  }
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim);
+}
+
+}  // namespace
+}  // namespace lignum::server

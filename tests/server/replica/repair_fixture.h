@@ -1,0 +1,151 @@
+#pragma once
+
+// The fixture of tests over three nodes whose logs are damaged: one data group, small segments.
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include "net/proto/client.pb.h"
+#include "raft/base/types.h"
+#include "server/group/host/group_files.h"
+#include "server/replica/replica.h"
+#include "server/service/call.h"
+#include "tests/server/batches.h"
+#include "tests/server/sim_cluster.h"
+
+namespace lignum::server::testing {
+
+inline constexpr std::size_t kSegment = std::size_t{128} << 10;
+inline constexpr GroupId kGroup(1);
+
+class RepairTest : public ::testing::Test {
+ protected:
+  RepairTest() {
+    EXPECT_TRUE(cluster.start_all());
+    auto request = create_request("app");
+    request.mutable_create_stream()->set_shards(1);
+    stream = cluster.make_stream(request, kGroup).value_or(0);
+    EXPECT_NE(stream, 0U);
+  }
+
+  static std::string text_of(int number) { return fmt::format("{:07000}/", number); }
+  bool append(int number) {
+    for (int i = 0; i < 100; ++i) {
+      std::optional<std::size_t> leads;
+      cluster.wait([&] { return (leads = leader()).has_value(); });
+      if (!leads) return false;
+      const auto answer =
+          cluster.call(*leads, append_request(stream, 0), make_batch(1, {}, text_of(number)));
+      if (answer && answer->response.has_append()) return true;
+      cluster.advance(50'000);
+    }
+    return false;
+  }
+  void fill(int count) {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(append(appended++)) << appended;
+  }
+
+  void trim(std::uint64_t before) {
+    wire::Request request;
+    request.mutable_trim()->set_stream(stream);
+    request.mutable_trim()->set_shard(0);
+    request.mutable_trim()->set_before_offset(before);
+    const auto answer = cluster.call(*leader(), request);
+    ASSERT_TRUE(answer && answer->response.has_trim());
+  }
+
+  // Null where the group has no replica.
+  Replica* replica(std::size_t i) {
+    if (!cluster.up(i)) return nullptr;
+    for (Replica* each : cluster.node(i).host().replicas()) {
+      if (each->group() == kGroup && !each->halted()) return each;
+    }
+    return nullptr;
+  }
+  std::optional<std::size_t> leader() {
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      const Replica* const found = replica(i);
+      if (found != nullptr && found->admitting()) return i;
+    }
+    return std::nullopt;
+  }
+  // Every node that is up has applied the same of every group.
+  bool settled() {
+    std::map<GroupId, std::set<Index>> applied;
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      if (!cluster.up(i)) continue;
+      const auto replicas = cluster.node(i).host().replicas();
+      if (replicas.size() != 2 || replica(i) == nullptr) return false;
+      for (const Replica* each : replicas) applied[each->group()].insert(each->applied().index);
+    }
+    return leader().has_value() &&
+           std::ranges::all_of(applied, [](const auto& each) { return each.second.size() == 1; });
+  }
+  std::string segment(std::size_t i, const std::string& group, bool last) {
+    std::string found;
+    for (const auto& file : cluster.cell(i).disk->files()) {
+      if (!file.path.starts_with("groups/" + group + "/") || !file.path.ends_with(".seg")) continue;
+      const auto bytes = cluster.cell(i).disk->contents(file.path);
+      // A spare has no frame.
+      if (bytes.size() < 4104 || bytes[4096] == std::byte{0}) continue;
+      if (found.empty() || last) found = file.path;
+    }
+    return found;
+  }
+  // None that is up has what comes right behind `index` any more.
+  bool wait_until_cleaned(Index index) {
+    return cluster.wait([&] {
+      for (std::size_t i = 0; i < cluster.size(); ++i) {
+        if (cluster.up(i) && cluster.status_of(i, kGroup).log_first <= index.next()) return false;
+      }
+      return true;
+    });
+  }
+  // Damages what can be told to be damage: a batch that is followed by others.
+  // How its text ends: looking for all of its zeros among zeros would take long.
+  void hurt(std::size_t i, int number) { damage(i, fmt::format("{:08}/", number)); }
+  void damage(std::size_t i, const std::string& text) {
+    for (const auto& file : cluster.cell(i).disk->files()) {
+      const std::vector<std::byte> bytes = cluster.cell(i).disk->contents(file.path);
+      const auto found = std::ranges::search(bytes, std::as_bytes(std::span(text)));
+      if (found.empty()) continue;
+      cluster.cell(i).disk->flip(file.path,
+                                 static_cast<std::uint64_t>(found.begin() - bytes.begin()), 1);
+      return;
+    }
+    FAIL() << "the batch " << text << " is nowhere on node " << i;
+  }
+  // Everything that was appended from `next` on, read from node `i`.
+  void expect_all(std::size_t i, int next = 0) {
+    while (next < appended) {
+      auto request = read_request(stream, 0, static_cast<std::uint64_t>(next));
+      request.mutable_read()->set_bytes_max(1 << 20);
+      const auto answer = cluster.call(i, request);
+      ASSERT_TRUE(answer && answer->response.has_read())
+          << "node " << i << " at " << next << ": "
+          << (answer ? answer->response.failure().message() : "no answer");
+      ASSERT_GT(answer->response.read().next_offset(), static_cast<std::uint64_t>(next));
+      next = static_cast<int>(answer->response.read().next_offset());
+    }
+  }
+  bool reported(std::size_t i, const std::string& what) {
+    return std::ranges::any_of(cluster.node(i).world.reports,
+                               [&](const std::string& each) { return each.contains(what); });
+  }
+
+  SimCluster cluster{
+      3, SegmentStoreOptions{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment}};
+  std::uint64_t stream = 0;
+  int appended = 0;
+};
+
+}  // namespace lignum::server::testing

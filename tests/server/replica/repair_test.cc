@@ -1,0 +1,677 @@
+// A replica whose log is damaged is repaired from the other members and joins again: found at a
+// start or by a read, whoever leads, also where every replica is damaged somewhere. Until then it
+// has no vote, and nothing that was acknowledged is lost.
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/peer/peer_message.h"
+#include "net/peer/repair_messages.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/membership.h"
+#include "raft/messages.h"
+#include "raft/output.h"
+#include "server/replica/replica.h"
+#include "server/service/call.h"
+#include "storage/node/state_store.h"
+#include "tests/server/batches.h"
+#include "tests/server/manual_env.h"
+#include "tests/server/replica/repair_fixture.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::append_request;
+using testing::create_request;
+using testing::make_batch;
+using testing::read_request;
+using testing::SimCluster;
+
+using testing::kGroup;
+using testing::kSegment;
+using testing::RepairTest;
+
+TEST_F(RepairTest, DamageThatAStartFindsIsRepaired) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  cluster.kill(victim);
+  // In the active segment, and a whole sealed one.
+  hurt(victim, 57);
+  cluster.cell(victim).disk->erase(segment(victim, "1", false));
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "its log is whole"));
+  fill(5);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+  // And it stays so.
+  ASSERT_TRUE(cluster.stop(victim));
+  ASSERT_TRUE(cluster.start(victim));
+  EXPECT_EQ(cluster.node(victim).report.halted, 0U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim);
+}
+
+// Whichever read of the repair, or of the start after it, fails this once.
+TEST_F(RepairTest, ADiskThatCannotBeReadForAMomentHoldsNothingUpForGood) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  bool struck = true;
+  bool again = false;
+  for (std::uint64_t nth = 1; struck && nth < 200; nth += nth < 20 ? 1 : 7) {
+    SCOPED_TRACE(nth);
+    cluster.kill(victim);
+    hurt(victim, 57);
+    ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+    jepsen::SimDisk& disk = *cluster.cell(victim).disk;
+    disk.fail({.op = jepsen::DiskOp::kRead, .nth = nth, .path_part = "groups/"});
+    ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+    struck = disk.faults_struck() > 0;
+    again = again || reported(victim, "group 1 is halted");
+    disk.clear_faults();
+    expect_all(victim);
+  }
+  // The last one was beyond all reads; one of the others met the start.
+  EXPECT_FALSE(struck);
+  EXPECT_TRUE(again);
+}
+
+// The read that failed hid the damage, which the next look finds.
+TEST_F(RepairTest, ADamagedLogThatCannotBeReadAtOnceIsRepairedAfterwards) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  bool again = false;
+  for (std::uint64_t nth = 1; nth < 20; ++nth) {
+    SCOPED_TRACE(nth);
+    cluster.kill(victim);
+    hurt(victim, 57);
+    cluster.cell(victim).disk->fail(
+        {.op = jepsen::DiskOp::kRead, .nth = nth, .path_part = "groups/1/"});
+    ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+    ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+    again = again || reported(victim, "injected fault");
+    cluster.cell(victim).disk->clear_faults();
+    expect_all(victim);
+  }
+  EXPECT_TRUE(again);
+}
+
+TEST_F(RepairTest, ReplicasThatAreAllDamagedHealOneAnotherWithoutALeader) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  for (std::size_t i = 0; i < 3; ++i) hurt(i, 53 + static_cast<int>(i));
+  for (std::size_t i = 0; i < 3; ++i) {
+    ASSERT_TRUE(cluster.start(i)) << cluster.node(i).error;
+    EXPECT_EQ(cluster.node(i).report.mending, 1U);
+  }
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  fill(3);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+TEST_F(RepairTest, DamageThatAReadFindsIsRepaired) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  // So that it reads from its disk.
+  ASSERT_TRUE(cluster.stop(victim));
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  hurt(victim, 4);
+  const Replica* const before = replica(victim);
+  const auto answer = cluster.call(victim, read_request(stream, 0, 4));
+  ASSERT_TRUE(answer && answer->response.has_failure());
+  EXPECT_EQ(static_cast<Errc>(answer->response.failure().code()), Errc::kCorrupt);
+  ASSERT_TRUE(cluster.wait([&] { return replica(victim) != nullptr && settled(); }));
+  EXPECT_NE(replica(victim), before);
+  expect_all(victim);
+  fill(3);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim);
+}
+
+// Or a late answer to the replica that was there before would let it read what is not all.
+TEST_F(RepairTest, AReplicaThatReplacesAnotherNamesItsReadsAnew) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  std::vector<std::uint64_t> ids;
+  cluster.on_deliver([&](const net::PeerMessage& message) {
+    const auto* const told = std::get_if<raft::Message>(&message.body);
+    const auto* const read = told ? std::get_if<raft::ReadRequest>(&told->body) : nullptr;
+    if (read != nullptr && message.from() == cluster.cell(victim).self) ids.push_back(read->id);
+    return true;
+  });
+  const auto confirm = [&] {
+    bool confirmed = false;
+    cluster.wait([&] { return cluster.status_of(victim, kGroup).leader.has_value(); });
+    replica(victim)->confirm_read(cluster.now() + 1'000'000,
+                                  [&](const auto& result) { confirmed = result.has_value(); });
+    return cluster.wait([&] { return confirmed; });
+  };
+  ASSERT_TRUE(confirm());
+  const Replica* const before = replica(victim);
+  replica(victim)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  ASSERT_TRUE(cluster.wait([&] { return replica(victim) != nullptr && settled(); }));
+  ASSERT_NE(replica(victim), before);
+  ASSERT_TRUE(confirm());
+  EXPECT_GE(ids.size(), 2U);
+  EXPECT_EQ(std::set<std::uint64_t>(ids.begin(), ids.end()).size(), ids.size());
+}
+
+// It would make its new list of segments under the name that the log writes its own to.
+TEST_F(RepairTest, ALogIsOpenedAnewOnlyWhenItsLastPreparationIsOver) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  testing::ManualWorld& world = cluster.node(victim).world;
+  world.hold_preparations(true);
+  for (int i = 0; i < 20 && world.preparations_waiting() == 0; ++i) {
+    fill(1);
+    cluster.advance(100'000);
+  }
+  ASSERT_EQ(world.preparations_waiting(), 1U);
+  replica(victim)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  cluster.advance(10'000'000);
+  EXPECT_EQ(replica(victim), nullptr);
+  const std::size_t before = cluster.cell(victim).disk->calls().size();
+  world.hold_preparations(false);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim);
+  // The segment was begun, and nothing followed.
+  std::vector<jepsen::DiskCall> calls = cluster.cell(victim).disk->calls();
+  calls.erase(calls.begin(), calls.begin() + static_cast<std::ptrdiff_t>(before));
+  const auto made = std::ranges::find_if(calls, [](const jepsen::DiskCall& each) {
+    return each.op == jepsen::DiskOp::kCreate && each.path.ends_with(".seg");
+  });
+  ASSERT_NE(made, calls.end());
+  EXPECT_FALSE(std::ranges::any_of(calls, [&](const jepsen::DiskCall& each) {
+    return each.op == jepsen::DiskOp::kWrite && each.path == made->path;
+  }));
+}
+
+TEST_F(RepairTest, DamageThatNobodyReadsIsFoundAllTheSame) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  ASSERT_TRUE(cluster.stop(victim));
+  cluster.cell(victim).scrub = {.piece_every_us = 50'000, .pass_every_us = 500'000};
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const Replica* const before = replica(victim);
+  cluster.advance(2'000'000);
+  EXPECT_EQ(replica(victim), before);
+  hurt(victim, 4);
+  ASSERT_TRUE(cluster.wait(
+      [&] { return replica(victim) != nullptr && replica(victim) != before && settled(); }));
+  expect_all(victim);
+}
+
+TEST_F(RepairTest, ALeaderThatCannotReadItsLogIsRepairedToo) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = *leader();
+  const std::size_t away = (victim + 1) % 3;
+  cluster.kill(away);
+  fill(60);
+  // It can be sent neither from memory.
+  hurt(victim, 70);
+  ASSERT_TRUE(cluster.start(away));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "its log is whole") || !reported(victim, "halts"));
+  for (std::size_t i = 0; i < 3; ++i) {
+    if (i != victim) expect_all(i);
+  }
+}
+
+// Nothing is damaged: another look at the log finds it whole.
+TEST_F(RepairTest, ALeaderWhoseDiskDoesNotAnswerForAMomentTakesPartAgain) {
+  fill(3);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t away = (*leader() + 1) % 3;
+  cluster.kill(away);
+  fill(60);
+  // So that nothing is in memory any more.
+  for (std::size_t i = 0; i < 3; ++i) {
+    if (i == away) continue;
+    ASSERT_TRUE(cluster.stop(i));
+  }
+  for (std::size_t i = 0; i < 3; ++i) {
+    if (i != away) cluster.start(i);
+  }
+  ASSERT_TRUE(cluster.wait([&] { return leader().has_value(); }));
+  const std::size_t victim = *leader();
+  cluster.cell(victim).disk->fail({.op = jepsen::DiskOp::kRead,
+                                   .span = jepsen::FaultSpan::kUntilCleared,
+                                   .path_part = segment(victim, "1", false)});
+  ASSERT_TRUE(cluster.start(away));
+  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 1 halts: "); }));
+  cluster.cell(victim).disk->clear_faults();
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+// Where the log ends only a leader could say, and nobody can lead without this replica: it has to
+// look again itself.
+TEST_F(RepairTest, AnErrorThatPassesEndsAlsoWhereNobodyCanLead) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  cluster.kill((victim + 1) % 3);
+  fill(1);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  jepsen::SimDisk& disk = *cluster.cell(victim).disk;
+  const std::string path = segment(victim, "1", true);
+  const std::vector<std::byte> bytes = disk.contents(path);
+  const std::string text = fmt::format("{:08}/", appended - 1);
+  const auto newest = std::ranges::search(bytes, std::as_bytes(std::span(text)));
+  ASSERT_FALSE(newest.empty());
+  disk.fail({.op = jepsen::DiskOp::kRead,
+             .span = jepsen::FaultSpan::kUntilCleared,
+             .path_part = path,
+             .byte = static_cast<std::uint64_t>(newest.begin() - bytes.begin())});
+  replica(victim)->halt_unreadable(Error(Errc::kIo, "a read failed"));
+  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "not known how far its log reached"); }));
+  // The next look comes too early.
+  cluster.advance(10'000'000);
+  EXPECT_EQ(replica(victim), nullptr);
+  disk.clear_faults();
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  fill(3);
+  expect_all(victim);
+}
+
+// What cannot be read once is tried again; what never can be is damage, of which others have more
+// than this disk.
+TEST_F(RepairTest, APlaceThatStaysUnreadableIsFoundThoughNobodyReadsIt) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  ASSERT_TRUE(cluster.stop(victim));
+  cluster.cell(victim).scrub = {.piece_every_us = 50'000, .pass_every_us = 500'000};
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const Replica* const before = replica(victim);
+  jepsen::SimDisk& disk = *cluster.cell(victim).disk;
+  const jepsen::DiskFault bad_place{.op = jepsen::DiskOp::kRead,
+                                    .span = jepsen::FaultSpan::kUntilCleared,
+                                    .path_part = segment(victim, "1", false)};
+  // Two or three tries.
+  disk.fail(bad_place);
+  cluster.advance(150'000);
+  disk.clear_faults();
+  cluster.advance(2'000'000);
+  EXPECT_GT(disk.faults_struck(), 1U);
+  EXPECT_EQ(replica(victim), before);
+  disk.fail(bad_place);
+  ASSERT_TRUE(cluster.wait([&] { return replica(victim) != before; }));
+  disk.clear_faults();
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim);
+}
+
+// Its files are deleted by now, and would take room for as long as they are open.
+TEST_F(RepairTest, AReplicaThatWasReplacedKeepsNoFilesOpen) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  ASSERT_TRUE(cluster.stop(victim));
+  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const jepsen::SimDisk& disk = *cluster.cell(victim).disk;
+  for (const char* const group : {"0", "1"}) {
+    SCOPED_TRACE(group);
+    const bool catalogue = group[0] == '0';
+    const auto sits_there = [&] {
+      for (Replica* each : cluster.node(victim).host().replicas()) {
+        if (each->group() == (catalogue ? kMetaGroup : kGroup)) return each;
+      }
+      return static_cast<Replica*>(nullptr);
+    };
+    Replica* const before = sits_there();
+    if (catalogue) {
+      before->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+    } else {
+      hurt(victim, 4);
+      (void)cluster.call(victim, read_request(stream, 0, 4));
+    }
+    ASSERT_TRUE(cluster.wait([&] { return sits_there() != before && settled(); }));
+    const auto only_listed = [&] {
+      std::uint64_t listed = 0;
+      for (const auto& file : disk.files()) listed += file.bytes;
+      return disk.used_bytes() == listed;
+    };
+    EXPECT_TRUE(cluster.wait(only_listed));
+  }
+  expect_all(victim);
+}
+
+TEST_F(RepairTest, TheCatalogueIsRepairedBeforeAnythingIsServed) {
+  fill(10);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  ASSERT_TRUE(cluster.stop(victim));
+  const std::string path = segment(victim, "0", true);
+  cluster.cell(victim).disk->flip(path, 4096 + 20, 1);
+  EXPECT_FALSE(cluster.start(victim));
+  EXPECT_EQ(cluster.node(victim).error, "");
+  ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 0: its log is whole"); }));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim);
+}
+
+// Only a leader may say how far a log reached whose end is gone; until one does it has no vote.
+TEST_F(RepairTest, ALogWhoseEndIsLostWaitsForALeadersWord) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t leads = *leader();
+  const std::size_t victim = (leads + 1) % 3;
+  const std::size_t behind = (leads + 2) % 3;
+  // Acknowledged by the leader and the victim alone.
+  cluster.cut_off(behind);
+  fill(10);
+  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  cluster.heal();
+  cluster.cell(victim).disk->erase(segment(victim, "1", true));
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  ASSERT_TRUE(cluster.start(behind));
+  cluster.advance(20'000'000);
+  EXPECT_EQ(replica(victim), nullptr);
+  EXPECT_FALSE(leader().has_value());
+  EXPECT_TRUE(reported(victim, "stays halted: it is not known how far its log reached"));
+  // With it the entries come back.
+  ASSERT_TRUE(cluster.start(leads));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+// The bytes alone are those of a log before its first flush into that segment; what this replica
+// has acknowledged and not applied no checkpoint proves.
+TEST_F(RepairTest, ARunningLogThatIsBlankSuddenlyHasNoVoteBeforeALeadersWord) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  cluster.cell(victim).scrub = {.piece_every_us = 50'000, .pass_every_us = 500'000};
+  // Alone it hears of no commit.
+  ASSERT_TRUE(cluster.start(victim));
+  const Index had = replica(victim)->log().durable();
+  ASSERT_LT(replica(victim)->applied().index, had);
+  const std::string path = segment(victim, "1", true);
+  std::vector<std::byte> bytes = cluster.cell(victim).disk->contents(path);
+  std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
+  cluster.cell(victim).disk->put(path, bytes);
+  cluster.advance(20'000'000);
+  EXPECT_TRUE(reported(victim, "group 1 halts"));
+  EXPECT_TRUE(reported(victim, "it is not known how far its log reached"));
+  EXPECT_EQ(replica(victim), nullptr);
+  ASSERT_TRUE(cluster.start((victim + 1) % 3));
+  ASSERT_TRUE(cluster.start((victim + 2) % 3));
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_GE(replica(victim)->log().durable(), had);
+  expect_all(victim);
+}
+
+// It may have been replaced meanwhile, by one that has more.
+TEST_F(RepairTest, ALeaderThatCannotConfirmItselfSaysNothingOfTheEnd) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t leads = *leader();
+  const std::size_t victim = (leads + 1) % 3;
+  const std::size_t other = (leads + 2) % 3;
+  cluster.kill(victim);
+  cluster.cell(victim).disk->erase(segment(victim, "1", true));
+  cluster.cut(leads, other);
+  cluster.cut(other, leads);
+  int asked = 0;
+  int told = 0;
+  cluster.on_deliver([&](const net::PeerMessage& message) {
+    const auto* const request = std::get_if<net::RepairRequest>(&message.body);
+    if (request != nullptr && !request->last &&
+        request->to.node == NodeId(static_cast<std::uint32_t>(leads + 1)))
+      ++asked;
+    const auto* const reply = std::get_if<net::RepairReply>(&message.body);
+    if (reply != nullptr && reply->answer != net::RepairReply::Answer::kNothing) ++told;
+    return true;
+  });
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  for (int i = 0; i < 50 && asked == 0; ++i) cluster.advance(10'000);
+  cluster.advance(10'000);
+  EXPECT_GT(asked, 0);
+  EXPECT_EQ(cluster.status_of(leads, kGroup).role, raft::Role::kLeader);
+  EXPECT_EQ(told, 0);
+  cluster.heal();
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_GT(told, 0);
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+  cluster.on_deliver([](const net::PeerMessage&) { return true; });
+}
+
+// What it lost was trimmed and cleaned by all the others while it was away: their state makes up
+// for it, and what they kept of the log.
+TEST_F(RepairTest, WhatOthersHaveCleanedIsMadeUpForByTheirState) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  const Index had = cluster.status_of(victim, kGroup).log_last;
+  cluster.kill(victim);
+  fill(60);
+  trim(100);
+  ASSERT_TRUE(wait_until_cleaned(had));
+  hurt(victim, 40);
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "made anew from the state of another one"));
+  fill(5);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const auto answer = cluster.call(victim, read_request(stream, 0, 40));
+  ASSERT_TRUE(answer && answer->response.has_failure());
+  EXPECT_EQ(static_cast<Errc>(answer->response.failure().code()), Errc::kTrimmed);
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
+  // And it stays so.
+  ASSERT_TRUE(cluster.stop(victim));
+  ASSERT_TRUE(cluster.start(victim));
+  EXPECT_EQ(cluster.node(victim).report.halted, 0U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim, 100);
+}
+
+// Neither does anything tell how far it reached: the leader does, whose log begins behind that.
+TEST_F(RepairTest, AnEndThatTheLeaderHasCleanedIsMadeUpForByTheState) {
+  fill(60);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  const Index had = cluster.status_of(victim, kGroup).log_last;
+  cluster.kill(victim);
+  cluster.cell(victim).disk->erase(segment(victim, "1", true));
+  fill(60);
+  trim(100);
+  ASSERT_TRUE(wait_until_cleaned(had));
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "the leader has no entry"));
+  fill(5);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
+}
+
+// Its log is sound, and begins where its state no longer reaches: both copies of that are gone.
+TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
+  fill(120);
+  trim(100);
+  ASSERT_TRUE(cluster.wait([&] {
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      if (cluster.status_of(i, kGroup).log_first <= Index(20)) return false;
+    }
+    return settled();
+  }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  int lost = 0;
+  const auto lose_state = [&] {
+    cluster.kill(victim);
+    *cluster.cell(victim).store = storage::MemoryStateStore();
+    // Not the same twice, or it would be whole again.
+    const std::uint64_t byte = lost++ == 0 ? 40 : 41;
+    for (const auto& file : cluster.cell(victim).disk->files()) {
+      const bool image = file.path.starts_with("images/1/");
+      if (image) cluster.cell(victim).disk->flip(file.path, byte, 8);
+    }
+  };
+  lose_state();
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  EXPECT_EQ(cluster.node(victim).report.halted, 1U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "its state does not reach its log"));
+  fill(5);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
+  // Nobody gives one: it says so, and goes on when somebody does.
+  cluster.cut_off(victim);
+  lose_state();
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  cluster.advance(20'000'000);
+  EXPECT_EQ(replica(victim), nullptr);
+  EXPECT_TRUE(reported(victim, "no other member gives its own"));
+  cluster.heal();
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  expect_all(victim, 100);
+}
+
+// A power cut came before the image of a snapshot had its name, and the log was damaged: that its
+// segments do not begin or end where the image stands does not make it useless.
+TEST_F(RepairTest, AStateWithoutANameIsKeptWhileTheLogIsRepaired) {
+  fill(120);
+  trim(100);
+  ASSERT_TRUE(cluster.wait([&] {
+    for (std::size_t i = 0; i < cluster.size(); ++i) {
+      if (cluster.status_of(i, kGroup).log_first <= Index(20)) return false;
+    }
+    return settled();
+  }));
+  const std::size_t victim = (*leader() + 1) % 3;
+  cluster.kill(victim);
+  *cluster.cell(victim).store = storage::MemoryStateStore();
+  jepsen::SimDisk& disk = *cluster.cell(victim).disk;
+  std::vector<std::byte> newest;
+  for (const auto& file : disk.files()) {
+    if (!file.path.starts_with("images/1/")) continue;
+    newest = disk.contents(file.path);
+    disk.erase(file.path);
+  }
+  ASSERT_FALSE(newest.empty());
+  disk.put("images/1/image.part", newest);
+  hurt(victim, 110);
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "had arrived; it is kept"));
+  EXPECT_FALSE(reported(victim, "its state does not reach its log"));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
+}
+
+// The members that a node's identity names are those of the first day.
+TEST(RepairTestOfAGrownGroup, ANodeThatBeganAloneAsksThoseWhoJoined) {
+  SimCluster cluster{3};
+  const ReplicaId first = cluster.cell(0).self;
+  cluster.cell(0).members.clear();
+  for (const std::size_t i : {1U, 2U}) cluster.cell(i).members = {first};
+  cluster.start_all();
+  const auto replica = [&](GroupId group) {
+    for (Replica* each : cluster.node(0).host().replicas()) {
+      if (each->group() == group && !each->halted()) return each;
+    }
+    return static_cast<Replica*>(nullptr);
+  };
+  for (const GroupId group : {kMetaGroup, kGroup}) {
+    ASSERT_TRUE(cluster.wait([&] { return replica(group)->admitting(); }));
+    const std::vector<raft::MemberChange> changes{{.replica = cluster.cell(1).self},
+                                                  {.replica = cluster.cell(2).self}};
+    ASSERT_TRUE(replica(group)->change_membership(changes));
+    ASSERT_TRUE(cluster.wait([&] {
+      return replica(group)->core().membership().voters.size() == 3 &&
+             cluster.status_of(1, group).applied == replica(group)->applied().index;
+    }));
+  }
+  // While it serves.
+  const Replica* const before = replica(kGroup);
+  replica(kGroup)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  ASSERT_TRUE(cluster.wait([&] { return replica(kGroup) != nullptr; }));
+  EXPECT_NE(replica(kGroup), before);
+  // At a start.
+  ASSERT_TRUE(cluster.stop(0));
+  for (const auto& file : cluster.cell(0).disk->files()) {
+    const bool log = file.path.starts_with("groups/") && file.path.ends_with(".seg");
+    if (log) cluster.cell(0).disk->erase(file.path);
+  }
+  cluster.start(0);
+  ASSERT_EQ(cluster.node(0).error, "");
+  EXPECT_EQ(cluster.node(0).report.mending, 2U);
+  ASSERT_TRUE(cluster.wait([&] { return replica(kMetaGroup) && replica(kGroup); }));
+}
+
+// What an old leader had appended alone was never committed; the others have other entries there,
+// and give those. No repair leads to what was lost, and nothing of it is needed.
+TEST_F(RepairTest, AHistoryThatLostIsMadeUpForByTheStateOfTheOthers) {
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  const std::size_t victim = *leader();
+  cluster.cut_off(victim);
+  const auto alone = [&](int number) {
+    auto request = append_request(stream, 0);
+    request.set_deadline_ms(1);
+    (void)cluster.call(victim, request, make_batch(1, {}, fmt::format("{:07000}-", number)));
+  };
+  const Index before = cluster.status_of(victim, kGroup).log_last;
+  for (int number = 0; number < 5; ++number) alone(number);
+  ASSERT_GE(cluster.status_of(victim, kGroup).log_last, Index(before.value() + 3));
+  cluster.kill(victim);
+  cluster.heal();
+  fill(20);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  damage(victim, fmt::format("{:08}-", 1));
+  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
+  EXPECT_EQ(cluster.node(victim).report.mending, 1U);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  EXPECT_TRUE(reported(victim, "made anew from the state of another one"));
+  for (std::size_t i = 0; i < 3; ++i) expect_all(i);
+}
+
+// Nobody else has it: it stays as it is, and says so.
+TEST_F(RepairTest, WhatNobodyHasKeepsTheGroupHalted) {
+  fill(30);
+  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  for (std::size_t i = 0; i < 3; ++i) hurt(i, 25);
+  for (std::size_t i = 0; i < 3; ++i) ASSERT_TRUE(cluster.start(i));
+  cluster.advance(20'000'000);
+  for (std::size_t i = 0; i < 3; ++i) {
+    EXPECT_EQ(replica(i), nullptr);
+    EXPECT_TRUE(reported(i, "stays halted: no other member has entries"));
+  }
+}
+
+}  // namespace
+}  // namespace lignum::server

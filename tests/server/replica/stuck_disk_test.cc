@@ -1,0 +1,376 @@
+// Nodes whose disks do not answer: their heartbeats go on, and yet others have to lead.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/peer/peer_message.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "raft/messages.h"
+#include "raft/output.h"
+#include "server/base/env.h"
+#include "server/group/data/data_group.h"
+#include "server/group/router.h"
+#include "server/replica/replica.h"
+#include "server/service/call.h"
+#include "tests/server/batches.h"
+#include "tests/server/cluster_fixture.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using ::testing::AllOf;
+using testing::append_request;
+using testing::ClusterTest;
+using testing::code_of;
+using ::testing::Contains;
+using testing::create_request;
+using ::testing::HasSubstr;
+using testing::kData;
+using testing::kElectionUs;
+using testing::make_batch;
+using testing::Pending;
+using testing::read_request;
+using testing::SimCluster;
+
+// Its heartbeats go on, so nobody else would find out.
+TEST_F(ClusterTest, ALeaderWhoseDiskIsStuckGivesItsGroupAway) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  cluster.node(old).world.hold_flushes(true);
+  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  cluster.advance(3 * kElectionUs);
+  ASSERT_NE(cluster.leader(kData), old);
+  ASSERT_TRUE(append(2));
+  EXPECT_FALSE(lost->has_value());
+  EXPECT_THAT(cluster.node(old).world.reports,
+              Contains(AllOf(HasSubstr("group 1: the disk has not answered"),
+                             HasSubstr("leaves leading to the others"))));
+  // However long it lasts, and whoever wants it to lead.
+  const ReplicaId stuck = cluster.cell(old).self;
+  const std::size_t next = *cluster.leader(kData);
+  EXPECT_TRUE(cluster.node(next).host().router().on_group(kData, [&](DataGroup& group) {
+    EXPECT_TRUE(group.replica().transfer_leadership(stuck).has_value());
+  }));
+  cluster.advance(20 * kElectionUs);
+  EXPECT_EQ(cluster.leader(kData), next);
+  EXPECT_EQ(cluster.status_of(old, kData).role, raft::Role::kFollower);
+  ASSERT_TRUE(append(2));
+
+  cluster.node(old).world.hold_flushes(false);
+  ASSERT_TRUE(append(1));
+  expect_same_bytes();
+  EXPECT_EQ(cluster.leader(kData), next);
+  EXPECT_EQ(cluster.status_of(old, kData).role, raft::Role::kFollower);
+  EXPECT_THAT(cluster.node(old).world.reports, Contains(HasSubstr("the disk answers again")));
+}
+
+// The requests to take over are lost: the others find out by themselves when it falls silent.
+// Its own log waits for nothing; but what the catalogue says does not reach this node any more.
+TEST_F(ClusterTest, ADiskThatIsStuckForOneGroupCostsItsNodeTheOthersToo) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  cluster.node(old).world.hold_flushes(true);
+  // A block of numbers for producers is an entry of the catalogue alone.
+  wire::Request init;
+  init.mutable_init_producer();
+  const auto answer = cluster.call(*cluster.leader(kMetaGroup), init);
+  EXPECT_TRUE(!answer || answer->response.has_init_producer() || answer->response.has_failure());
+  cluster.advance(6 * kElectionUs);
+  ASSERT_TRUE(cluster.leader(kData).has_value());
+  EXPECT_NE(cluster.leader(kData), old);
+  cluster.node(old).world.hold_flushes(false);
+  ASSERT_TRUE(append(1));
+}
+
+TEST_F(ClusterTest, ALeaderWhoseDiskIsStuckStepsDownWhereNobodyTakesOver) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  cluster.on_deliver([](const net::PeerMessage& message) {
+    const auto* const raft = std::get_if<raft::Message>(&message.body);
+    return raft == nullptr || !std::holds_alternative<raft::TimeoutNow>(raft->body);
+  });
+  cluster.node(old).world.hold_flushes(true);
+  const Term term = cluster.status_of(old, kData).term;
+  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  cluster.advance(3 * kElectionUs);
+  EXPECT_EQ(cluster.leader(kData), old);
+  // Two attempts, then a timeout of up to two elections.
+  cluster.advance(4 * kElectionUs);
+  ASSERT_NE(cluster.leader(kData), old);
+  EXPECT_GT(cluster.status_of(*cluster.leader(kData), kData).term, term);
+  ASSERT_TRUE(append(2));
+  cluster.node(old).world.hold_flushes(false);
+  expect_same_bytes();
+}
+
+// Its own entry is written, the old ones that the others lack stay unread: nothing is ever
+// committed.
+class UnreadableLog : public ClusterTest, public ::testing::WithParamInterface<std::string> {
+ protected:
+  void hold(std::size_t node, bool held) {
+    testing::ManualWorld& world = cluster.node(node).world;
+    if (GetParam() == "ReadsHang") return world.hold_reads(held);
+    world.refuse_reads(held);
+  }
+};
+
+INSTANTIATE_TEST_SUITE_P(Disks, UnreadableLog, ::testing::Values("ReadsHang", "ReadsAreRefused"),
+                         [](const auto& each) { return each.param; });
+
+TEST_P(UnreadableLog, ANewLeaderStepsDown) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  cluster.cut_off(old);
+  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  cluster.advance(1'000);
+  // What was in memory is gone, and of these two only the longer log can win.
+  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  cluster.heal();
+  ASSERT_TRUE(cluster.start(old) && cluster.start((old + 1) % 3));
+  hold(old, true);
+  ASSERT_TRUE(
+      cluster.wait([&] { return cluster.status_of(old, kData).role == raft::Role::kLeader; }));
+  ASSERT_TRUE(cluster.start((old + 2) % 3));
+  cluster.advance(12 * kElectionUs);
+  ASSERT_TRUE(cluster.leader(kData).has_value());
+  EXPECT_NE(cluster.leader(kData), old);
+  ASSERT_TRUE(append(1));
+  hold(old, false);
+  expect_same_bytes();
+}
+
+// Its own log is sound, but without the catalogue beside it no append finds its shard.
+TEST_F(ClusterTest, ALeaderWhoseCatalogueIsAwayGivesItsGroupAway) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  const auto replicas = cluster.node(old).host().replicas();
+  cluster.node(old).world.slow(Pool::kBackground, std::int64_t{1} << 40U);
+  (*std::ranges::find(replicas, kMetaGroup, &Replica::group))
+      ->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  cluster.advance(4 * kElectionUs);
+  EXPECT_EQ(cluster.leader(kData), old);
+  cluster.advance(8 * kElectionUs);
+  ASSERT_TRUE(cluster.leader(kData).has_value());
+  ASSERT_NE(cluster.leader(kData), old);
+  ASSERT_TRUE(append(1));
+  cluster.node(old).world.slow(Pool::kBackground, 0);
+  ASSERT_TRUE(elect());
+  expect_same_bytes();
+}
+
+class FiveNodes : public ClusterTest {
+ protected:
+  FiveNodes() : ClusterTest(5) {}
+};
+
+// It has served, and then needs the two that only it, and one other, can bring up.
+TEST_F(FiveNodes, ALeaderThatCannotReadItsLogStepsDownWhenItIsNeeded) {
+  serve();
+  ASSERT_TRUE(settle());
+  cluster.kill(3);
+  cluster.kill(4);
+  ASSERT_TRUE(append(1));
+  // What was in memory is gone.
+  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  for (std::size_t i = 0; i < 3; ++i) ASSERT_TRUE(cluster.start(i));
+  ASSERT_TRUE(elect());
+  ASSERT_TRUE(append(1));
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  cluster.node(old).world.hold_reads(true);
+  ASSERT_TRUE(cluster.start(3) && cluster.start(4));
+  cluster.kill((old + 1) % 3);
+  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  cluster.advance(20 * kElectionUs);
+  ASSERT_TRUE(cluster.leader(kData).has_value());
+  EXPECT_NE(cluster.leader(kData), old);
+  ASSERT_TRUE(append(1));
+  cluster.node(old).world.hold_reads(false);
+  expect_same_bytes();
+}
+
+// Its last try to prepare a segment was refused, the next one is never answered: what it says of
+// the disk is old, and no flush is out that would show it.
+TEST_F(ClusterTest, ALeaderWhoseFullDiskGetsStuckStepsDown) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  jepsen::SimDisk& disk = *cluster.cell(old).disk;
+  disk.set_capacity(disk.used_bytes());
+  const auto refused = [&] {
+    const Pending answer = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+    cluster.advance(100'000);
+    return answer->has_value() && (*answer)->response.has_failure() &&
+           static_cast<Errc>((*answer)->response.failure().code()) == Errc::kNoSpace;
+  };
+  for (int tries = 0; !refused(); ++tries) ASSERT_LT(tries, 1000);
+  // Full, it goes on to lead: it says what is wrong, and the others are soon as full.
+  for (int i = 0; i < 100; ++i) ASSERT_TRUE(refused());
+  ASSERT_EQ(cluster.leader(kData), old);
+  cluster.node(old).world.hold_preparations(true);
+  disk.set_capacity(std::uint64_t{1} << 40U);
+  for (int i = 0; i < 100 && cluster.leader(kData) == old; ++i) (void)refused();
+  ASSERT_NE(cluster.leader(kData), old);
+  ASSERT_TRUE(append(1));
+  cluster.node(old).world.hold_preparations(false);
+  expect_same_bytes();
+}
+
+TEST_F(ClusterTest, AReplicaWhoseDiskIsStuckDoesNotCampaign) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t follower = (*cluster.leader(kData) + 1) % 3;
+  cluster.node(follower).world.hold_flushes(true);
+  ASSERT_TRUE(append(1));
+  cluster.advance(3 * kElectionUs);
+  cluster.cut_off(follower);
+  for (int i = 0; i < 100; ++i) {
+    cluster.advance(kElectionUs / 5);
+    ASSERT_EQ(cluster.status_of(follower, kData).role, raft::Role::kFollower);
+  }
+  cluster.heal();
+  cluster.node(follower).world.hold_flushes(false);
+  expect_same_bytes();
+}
+
+// It takes longer than is waited for an answer, and there is one after each piece.
+TEST_F(ClusterTest, ALargeSegmentOnASlowDiskKeepsItsLeader) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t leader = *cluster.leader(kData);
+  const Term term = cluster.status_of(leader, kData).term;
+  cluster.node(leader).world.slow(Pool::kPrepare, 300'000);
+  const Pending large = cluster.node(leader).send(
+      append_request(stream, 0), make_batch(8, {}, std::string(std::size_t{900} << 10U, 'x')));
+  cluster.advance(2 * kElectionUs);
+  EXPECT_FALSE(large->has_value());
+  cluster.advance(8 * kElectionUs);
+  ASSERT_TRUE(large->has_value() && (*large)->response.has_append());
+  EXPECT_EQ(cluster.status_of(leader, kData).term, term);
+}
+
+TEST_F(ClusterTest, ASlowDiskKeepsItsLeader) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t leader = *cluster.leader(kData);
+  const Term term = cluster.status_of(leader, kData).term;
+  for (int i = 0; i < 50; ++i) {
+    cluster.node(leader).world.hold_flushes(true);
+    const Pending slow = cluster.node(leader).send(append_request(stream, 0), make_batch(1, {}));
+    cluster.advance(300'000);
+    cluster.node(leader).world.hold_flushes(false);
+    cluster.advance(1'000);
+    ASSERT_TRUE(slow->has_value() && (*slow)->response.has_append());
+  }
+  EXPECT_EQ(cluster.leader(kData), leader);
+  EXPECT_EQ(cluster.status_of(leader, kData).term, term);
+}
+
+// Where nobody is better off, a change of leadership would only add to the trouble.
+TEST_F(ClusterTest, WhenAllDisksAreStuckTheLeaderStays) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t leader = *cluster.leader(kData);
+  const Term term = cluster.status_of(leader, kData).term;
+  for (std::size_t i = 0; i < 3; ++i) cluster.node(i).world.hold_flushes(true);
+  const Pending slow = cluster.node(leader).send(append_request(stream, 0), make_batch(1, {}));
+  cluster.advance(20 * kElectionUs);
+  EXPECT_EQ(cluster.leader(kData), leader);
+  EXPECT_TRUE(cluster.leader(kMetaGroup).has_value());
+  for (std::size_t i = 0; i < 3; ++i) cluster.node(i).world.hold_flushes(false);
+  cluster.advance(100'000);
+  EXPECT_TRUE(slow->has_value() && (*slow)->response.has_append());
+  EXPECT_EQ(cluster.status_of(leader, kData).term, term);
+}
+
+// Behind every flush comes a marker, which no entry waits for.
+TEST_F(ClusterTest, ADiskThatGetsStuckInAMarkerCostsItsNodeTheGroups) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  const Index before = leading_replica().core().last().index;
+  const Pending sent = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  for (int i = 0; i < 1000 && leading_replica().core().durable() == before; ++i) {
+    cluster.advance(100);
+  }
+  ASSERT_EQ(leading_replica().core().durable(), before.next());
+  cluster.node(old).world.hold_flushes(true);
+  // The marker alone costs nothing. What waits for the disk next does, here group 0.
+  cluster.advance(kElectionUs);
+  ASSERT_EQ(cluster.leader(kData), old);
+  wire::Request init;
+  init.mutable_init_producer();
+  (void)cluster.call(*cluster.leader(kMetaGroup), init);
+  cluster.advance(20 * kElectionUs);
+  ASSERT_TRUE(cluster.leader(kData).has_value());
+  EXPECT_NE(cluster.leader(kData), old);
+  cluster.node(old).world.hold_flushes(false);
+  ASSERT_TRUE(append(1));
+}
+
+// Everything is committed, and one node lacks old entries of the catalogue.
+TEST_F(ClusterTest, ALeaderThatCannotReadTheCatalogueForOthersGivesItAway) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t late = *cluster.leader(kData);
+  const std::size_t old = (late + 1) % 3;
+  cluster.kill(late);
+  ASSERT_TRUE(elect());
+  ASSERT_TRUE(cluster.call(*cluster.leader(kMetaGroup), create_request("more")).has_value());
+  // What was in memory is gone.
+  cluster.kill(old);
+  ASSERT_TRUE(cluster.start(old));
+  ASSERT_TRUE(cluster.wait([&] {
+    const auto leader = cluster.leader(kMetaGroup);
+    if (!leader || leader == old) return leader.has_value();
+    const auto replicas = cluster.node(*leader).host().replicas();
+    (void)(*std::ranges::find(replicas, kMetaGroup, &Replica::group))
+        ->transfer_leadership(cluster.cell(old).self);
+    return false;
+  }));
+  cluster.advance(kElectionUs);
+  cluster.node(old).world.hold_reads(true);
+  ASSERT_TRUE(cluster.start(late));
+  cluster.advance(12 * kElectionUs);
+  ASSERT_TRUE(cluster.leader(kMetaGroup).has_value());
+  EXPECT_NE(cluster.leader(kMetaGroup), old);
+  EXPECT_EQ(cluster.status_of(late, kMetaGroup).applied,
+            cluster.status_of(*cluster.leader(kMetaGroup), kMetaGroup).commit);
+  cluster.node(old).world.hold_reads(false);
+}
+
+// Its own vote counts, and so does that of whom it asks.
+TEST_F(ClusterTest, ALeaderWithoutACatalogueIsOneOfTwoThatElectAnother) {
+  serve();
+  ASSERT_TRUE(settle());
+  const std::size_t old = *cluster.leader(kData);
+  const std::size_t next = (old + 1) % 3;
+  cluster.kill((old + 2) % 3);
+  const auto replicas = cluster.node(old).host().replicas();
+  cluster.node(old).world.slow(Pool::kBackground, std::int64_t{1} << 40U);
+  (*std::ranges::find(replicas, kMetaGroup, &Replica::group))
+      ->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  cluster.advance(16 * kElectionUs);
+  EXPECT_EQ(cluster.leader(kData), next);
+  cluster.node(old).world.slow(Pool::kBackground, 0);
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,940 @@
+// Searches and counts give the same answers with finders, without, and with damaged ones.
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <ostream>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_query.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "server/search/collectors.h"
+#include "server/search/field_columns.h"
+#include "server/search/index_filter.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/checksums.h"
+#include "storage/format/compression.h"
+#include "storage/format/level.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch.h"
+#include "storage/format/record_batch_builder.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/log/log.h"
+#include "storage/log/log_search.h"
+#include "storage/log/manifest.h"
+#include "storage/log/segment_index.h"
+#include "storage/query/prefilter.h"
+#include "storage/query/query.h"
+#include "storage/search/search_index.h"
+#include "storage/search/search_index_version.h"
+#include "storage/search/search_index_writer.h"
+#include "tests/storage/log_fixture.h"
+#include "tests/support/stress.h"
+
+namespace lignum::server {
+namespace {
+
+using storage::shard_key;
+
+constexpr TimeMs kStart = 1'700'000'000'000;
+
+struct Made {
+  std::string text;
+  std::vector<Field> fields = {};
+  std::optional<std::string> key = {};
+  std::optional<Level> level = {};
+  TimeMs time = kStart;
+};
+
+// ---------------------------------------------------------------- odd records and queries
+
+constexpr auto kPieces = std::to_array<std::string_view>({"error",
+                                                          "ERROR",
+                                                          "—",
+                                                          "\xE2\x84\xAAid",
+                                                          "kid",
+                                                          "\xC5\xBF",
+                                                          "s",
+                                                          "\x1b[31m",
+                                                          "\x1b[0m",
+                                                          "22T07",
+                                                          "22t07",
+                                                          "T",
+                                                          "7",
+                                                          "07",
+                                                          "22",
+                                                          "=",
+                                                          ": ",
+                                                          " ",
+                                                          " ",
+                                                          "\"",
+                                                          "-",
+                                                          ".",
+                                                          "_",
+                                                          "id",
+                                                          "id=",
+                                                          "web1",
+                                                          "ü",
+                                                          "Ü",
+                                                          "\xff",
+                                                          "*",
+                                                          "1.5",
+                                                          "1.50",
+                                                          "1000",
+                                                          "\\n",
+                                                          "nid",
+                                                          "a",
+                                                          "A",
+                                                          "500",
+                                                          "host=",
+                                                          "5E0",
+                                                          "订",
+                                                          "单",
+                                                          "\uF90A",
+                                                          "金",
+                                                          "７",
+                                                          "ｉｄ",
+                                                          "ß",
+                                                          "ss",
+                                                          "İ",
+                                                          "ı",
+                                                          "\u0307",
+                                                          "\u0301",
+                                                          "\u0345",
+                                                          "e",
+                                                          "é",
+                                                          "\u00AD",
+                                                          "Σ",
+                                                          "ς",
+                                                          "\xC3",
+                                                          "\xA9",
+                                                          "\u00A0",
+                                                          ",",
+                                                          "'",
+                                                          " id=7",
+                                                          " a=\"\\u0041\"",
+                                                          " host=web1,"});
+constexpr auto kJson = std::to_array<std::string_view>(
+    {R"({"id":7,"host":"web1"})", R"({"a":{"id":1.50,"":"kid"}})", R"({"id":"x\nid"})",
+     R"({"id":"\u0041"})", R"({"id":1e3})", R"({"a":[{"id":7},{"id":500}]})", R"(["error",7])",
+     R"({"a.id":"s","a":{"id":"T"}})", R"({"id":[],"host":["web1"]})", R"({"id":7,"id":22})",
+     R"({"":{"id":7},"a.":"kid"})", R"({"msg":"kid","key":"s"})", R"({"id":7)", "[1.5,[22]]",
+     R"({"a":"\u8ba2\u5355\tss"})", R"({"a":"{\"id\":\"\\u8ba2\\nkid\"}"})",
+     R"({"a":"\u001b[31merror"})", R"(INFO {"a":"x\nid=7 \u00fc)"});
+constexpr auto kNames =
+    std::to_array<std::string_view>({"id", "id", "host", "host", "a", "a.id", "a.", ".id", "key",
+                                     "msg", "file_position", "level."});
+// Names that only a query has (storage/query/labels.h).
+constexpr auto kLokiNames = std::to_array<std::string_view>(
+    {"_line", "_label.id", "_label.host", "_label.a_id", "_label.key", "_label.msg", "_label.a_"});
+
+class Odd {
+ public:
+  explicit Odd(std::uint64_t seed) : random_(seed, "odd") {}
+
+  std::string text() {
+    if (random_.chance(1, 5)) return std::string(pick(kJson));
+    std::string text;
+    for (std::uint64_t left = random_.below(4) + 1; left > 0; --left) text += pick(kPieces);
+    return text;
+  }
+
+  Made record() {
+    Made made{.text = text()};
+    for (std::uint64_t left = random_.below(3); left > 0; --left) {
+      made.fields.push_back({.name = std::string(pick(kNames)), .value = value()});
+    }
+    if (random_.chance(1, 5)) made.key = text();
+    return made;
+  }
+
+  std::string query(int depth = 0) {
+    switch (depth < 2 ? random_.below(9) : 9) {
+      case 0:
+        return "(" + query(depth + 1) + " " + query(depth + 1) + ")";
+      case 1:
+        return "(" + query(depth + 1) + " OR " + query(depth + 1) + ")";
+      case 2:
+        return "NOT (" + query(depth + 1) + ")";
+      default:
+        return term();
+    }
+  }
+
+  CountBy count_by() {
+    const auto name = [this](std::uint64_t one_in) {
+      return std::string(random_.chance(1, one_in) ? asked_name() : "");
+    };
+    return {.interval = random_.chance(1, 3) ? 7'000'000 : 0,
+            .level = random_.chance(1, 3),
+            .field = name(2),
+            .second_field = name(5),
+            .of = name(4),
+            .origin = static_cast<TimeUs>(random_.below(3) * 1'000'001)};
+  }
+
+  Random& random() { return random_; }
+
+ private:
+  std::string_view pick(std::span<const std::string_view> all) {
+    return all[random_.below(all.size())];
+  }
+  std::string_view asked_name() { return random_.chance(1, 4) ? pick(kLokiNames) : pick(kNames); }
+  std::string value() { return random_.chance(1, 2) ? std::string(pick(kPieces)) : text(); }
+  std::string wanted() {
+    const std::string piece(pick(kPieces));
+    switch (random_.below(7)) {
+      case 3:
+        return "*" + piece + std::string(pick(kPieces));
+      case 0:
+        return piece + "*";
+      case 1:
+        return "*" + piece + "-" + std::string(pick(kPieces));
+      case 2:
+        return query::quoted(text());
+      default:
+        return query::quoted(piece);
+    }
+  }
+  std::string term() {
+    const std::string name(asked_name());
+    switch (random_.below(12)) {
+      case 0:
+        return random_.chance(1, 2) ? "level:>=warn" : "level=error";
+      case 1:
+        return fmt::format("_time:{}@{}", random_.chance(1, 2) ? ">=" : "<",
+                           kStart / 1000 + static_cast<TimeMs>(random_.below(200)));
+      case 2:
+        return name + (random_.chance(1, 2) ? ":*" : ":>=7");
+      case 3:
+        return (random_.chance(1, 2) ? "" : name + ":") + "~" +
+               query::quoted(std::string(pick(kPieces)) + (random_.chance(1, 3) ? "." : ""));
+      case 4:
+      case 5:
+        return name + "=" + wanted();
+      case 6:
+      case 7:
+        return name + (random_.chance(1, 3) ? ": " : ":") + wanted();
+      default:
+        return wanted();
+    }
+  }
+
+  Random random_;
+};
+
+Entry batch_of(const std::vector<Made>& records, Offset base, Codec codec = Codec::kNone) {
+  const auto bytes_of = [](const std::string& text) { return std::as_bytes(std::span(text)); };
+  BatchBuilder builder;
+  for (const Made& made : records) {
+    std::vector<HeaderView> headers;
+    if (made.level) headers.push_back(level_header(*made.level));
+    for (const Field& field : made.fields) {
+      headers.push_back({.key = field.name, .value = bytes_of(field.value)});
+    }
+    EXPECT_TRUE(builder.add({.timestamp = made.time,
+                             .key = made.key ? std::optional(bytes_of(*made.key)) : std::nullopt,
+                             .value = bytes_of(made.text),
+                             .headers = headers}));
+  }
+  std::vector<std::byte> bytes = *builder.build(std::nullopt, codec);
+  const BatchSummary summary = *validate_batch(bytes);
+  patch_base_offset(bytes, base);
+  return {.header = {.kind = EntryKind::kBatch,
+                     .shard = shard_key(0),
+                     .base_offset = base,
+                     .record_count = summary.record_count,
+                     .level_mask = summary.level_mask,
+                     .event_time_min = summary.event_time_min,
+                     .event_time_max = summary.event_time_max,
+                     .payload_bytes = static_cast<std::uint32_t>(bytes.size()),
+                     .payload_crc = crc32c(bytes)},
+          .payload = Payload(std::move(bytes))};
+}
+
+template <class Visit>
+void each_record(const Entry& batch, Visit visit) {
+  auto reader = BatchReader::open(batch.payload.bytes());
+  std::vector<FieldView> fields;
+  while (const RecordView* const record = reader ? *reader->next() : nullptr) {
+    visit(view_of(*record, fields));
+  }
+}
+
+// What the finder of `record`, which is alone in the batch `one`, says about the query.
+query::Share checked_share(const query::Query& query, storage::Finder& finder, const Entry& one,
+                           const ReadRecord& record) {
+  Sieve sieve(query, finder);
+  const query::Share share = sieve.shares_of(finder.batches().front(), 1).front();
+  const bool may_match =
+      query::Prefilter(query.root(), one.payload.bytes()).may_match(one.payload.bytes());
+  if (share == query::Share::kUnknown && may_match) return share;
+  TailOptions text;
+  query.apply_to(text);
+  EXPECT_TRUE(query.matches(record) ? may_match && share != query::Share::kNone
+                                    : share != query::Share::kAll)
+      << text.query;
+  return share;
+}
+
+// A finder with one record knows most about it, and so has most chances to be wrong.
+TEST(Sieve, NeitherItNorThePrefilterContradictsTheMatcher) {
+  Odd odd(1);
+  std::vector<query::Query> queries;
+  while (queries.size() < (full_proof() ? 10'000U : kSanitized ? 300U : 2'000U)) {
+    if (auto parsed = query::Query::parse(odd.query())) queries.push_back(std::move(*parsed));
+  }
+  std::map<query::Share, std::size_t> answers;
+  for (int i = 0; i < (full_proof() ? 1500 : kSanitized ? 60 : 400); ++i) {
+    const Made made = odd.record();
+    const Entry batch = batch_of(std::vector(storage::FinderWriter::kRecordsMin, made), Offset());
+    storage::FinderWriter writer;
+    writer.add(batch, describe_batch);
+    storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
+    const Entry one = batch_of({made}, Offset());
+    SCOPED_TRACE(made.text);
+    each_record(one, [&](const ReadRecord& record) {
+      for (const query::Query& query : queries)
+        ++answers[checked_share(query, finder, one, record)];
+    });
+    if (HasFailure()) return;
+  }
+  EXPECT_GT(answers[query::Share::kNone], answers[query::Share::kUnknown]);
+  EXPECT_GT(answers[query::Share::kAll], answers[query::Share::kUnknown] / 4);
+}
+
+TEST(Judges, ReturnABatchThatTheyHaveNoMemoryFor) {
+  std::string numbers = R"({"a":[0)";
+  while (numbers.size() < 100'000) numbers += ",0";
+  const std::vector<Entry> batches = {
+      batch_of({{.text = std::string(900'000, 'x')}}, Offset(0), Codec::kZstd),
+      batch_of({{.text = numbers + "]}"}}, Offset(0))};
+  const query::Query query = query::Query::parse("a:>1").value();
+  for (const std::size_t limit : {std::size_t{1} << 20, std::size_t{16} << 20}) {
+    const MemoryCheck memory = [limit](std::size_t bytes) -> Result<void> {
+      if (bytes <= limit) return {};
+      return fail(Errc::kOverloaded, "no memory");
+    };
+    for (const Entry& batch : batches) {
+      const bool is_short = limit == std::size_t{1} << 20;
+      EXPECT_EQ(RecordFilter(query, memory).look(batch).wanted, is_short);
+      RecordCounter counter(query::Query::parse("NOT a:>1").value(), {}, memory);
+      EXPECT_EQ(counter.look(batch).wanted, is_short);
+      EXPECT_EQ(counter.counts().records.empty(), is_short);
+    }
+  }
+}
+
+TEST(FieldColumns, ALabelHasTheValuesOfFieldsButNotOfMembers) {
+  std::vector<Made> records(storage::FinderWriter::kRecordsMin, {.text = R"({"a_b":"member"})"});
+  records[0] = {.text = "x", .fields = {{.name = "a.b", .value = "dot"}}};
+  records[1] = {.text = "x", .fields = {{.name = "a_b", .value = "field"}}};
+  records[2].fields = records[1].fields;
+  storage::FinderWriter writer;
+  writer.add(batch_of(records, Offset()), describe_batch);
+  storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
+  ASSERT_EQ(finder.batches().size(), 1U);
+  FieldColumns columns(finder);
+  const storage::FinderColumn* const label = columns.find("_label.a_b");
+  ASSERT_NE(label, nullptr);
+  EXPECT_EQ(label->values.at(label->codes[0] - storage::FinderColumn::kFirst), "dot");
+  EXPECT_EQ(label->values.at(label->codes[1] - storage::FinderColumn::kFirst), "field");
+  EXPECT_EQ(label->codes[2], storage::FinderColumn::kUnlisted);
+  EXPECT_EQ(label->codes[3], storage::FinderColumn::kMissing);
+}
+
+TEST(FinderWriter, GivesUpWithinABatchThatWouldTakeTooMuchMemory) {
+  std::vector<Made> sparse(50'000, Made{.text = "x"});
+  Made words{.text = ""};
+  for (int i = 0; i < 100'000; ++i) {
+    if (i < 100) sparse.back().fields.push_back({.name = std::to_string(i), .value = "1"});
+    words.text += std::to_string(i) + " ";
+  }
+  for (const std::vector<Made>& records : {sparse, std::vector{words}}) {
+    storage::FinderWriter writer(1 << 20);
+    writer.add(batch_of(records, Offset()), describe_batch);
+    storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
+    EXPECT_FALSE(finder.summary().value_or(storage::FinderSummary()).whole);
+    EXPECT_TRUE(finder.batches().empty());
+  }
+}
+
+TEST(Finder, AllAbsentNamesShareOneColumn) {
+  storage::FinderWriter writer;
+  writer.add(batch_of(std::vector(100, Made{.text = "x"}), Offset()), describe_batch);
+  storage::Finder finder(Payload(*writer.encode({})), {}, shard_key(0));
+  ASSERT_EQ(finder.batches().size(), 1U);
+  ASSERT_NE(finder.column("a"), nullptr);
+  EXPECT_EQ(finder.column("a"), finder.column("b"));
+}
+
+TEST(Finder, OneOfAnotherUnicodeVersionIsNotUsed) {
+  storage::FinderWriter writer;
+  writer.add(batch_of({{.text = "x"}}, Offset()), describe_batch);
+  std::vector<std::byte> bytes = *writer.encode({});
+  EXPECT_EQ(load_le<std::uint32_t>(bytes, 4), storage::finder_version());
+  EXPECT_NE(storage::finder_version() >> 16U, 0U);
+  bytes.at(7) ^= std::byte{1};
+  EXPECT_FALSE(storage::Finder(Payload(std::move(bytes)), {}, shard_key(0)).summary());
+}
+
+// ---------------------------------------------------------------- through the log
+
+// Notes how many batches its judge has had to look at.
+template <class Judge>
+class Watched final : public storage::BatchJudge {
+ public:
+  Watched(Judge judge_now, std::size_t& looked) : judge(std::move(judge_now)), looked_(looked) {}
+  bool begin(storage::Finder& finder) override { return judge.begin(finder); }
+  void end() override { judge.end(); }
+  Need need(const storage::ShardEntry& batch, const storage::FinderBatch& described) override {
+    return judge.need(batch, described);
+  }
+  void tally() override { judge.tally(); }
+  Verdict look(const Entry& batch) override {
+    ++looked_;
+    return judge.look(batch);
+  }
+  [[nodiscard]] bool full() const override { return judge.full(); }
+
+  Judge judge;
+
+ private:
+  std::size_t& looked_;
+};
+
+// The offsets that match, and their counts in a form that can be compared.
+struct Answer {
+  std::vector<Offset> offsets;
+  std::map<RecordGroup, std::tuple<std::uint64_t, double, std::map<double, std::uint64_t>>> groups;
+  std::set<std::string, std::less<>> other_fields;
+
+  void add(const Counts& counts) {
+    for (const auto& [group, records] : counts.records) std::get<0>(groups[group]) += records;
+    for (const auto& [group, numbers] : counts.numbers) {
+      // Sums of large and small numbers would depend on their order.
+      std::get<1>(groups[group]) = std::max(std::get<1>(groups[group]), numbers.most);
+      for (const auto& [number, times] : numbers.rounded)
+        std::get<2>(groups[group])[number] += times;
+    }
+    other_fields.insert(counts.other_fields.begin(), counts.other_fields.end());
+  }
+  friend bool operator==(const Answer&, const Answer&) = default;
+};
+
+struct Question {
+  query::Query query;
+  RecordCounter::Wish wish = {};
+  std::size_t bytes_max = std::size_t{1} << 20;
+};
+
+class SearchedLog : public ::testing::Test {
+ protected:
+  SearchedLog() {
+    world.options.describe = describe_batch;
+    world.options.fresh_finder_bytes = 1;
+    world.options.before_packing = [] { return Result<void>(); };
+    EXPECT_TRUE(world.create() && world.open());
+  }
+
+  void append(Entry entry) {
+    storage::Log& log = world.log();
+    ASSERT_EQ(log.room(entry.payload.size() + 200), storage::Room::kReady);
+    entry.header.group = world.options.incarnation;
+    entry.header.index = log.last().index.next();
+    entry.header.term = Term(1);
+    entry.header.append_time = log.last_append_time() + 10;
+    entry.header.previous_chain = log.last_chain();
+    log.append({&entry, 1});
+    ASSERT_TRUE(world.flush());
+    if (entry.header.shard != shard_key(0)) return;
+    end = entry.header.base_offset + entry.header.record_count;
+    batches.push_back(std::move(entry));
+  }
+  // Fills the active segment with batches of another shard.
+  void seal() {
+    for (const auto before = world.log().usage().segments;
+         world.log().usage().segments == before;) {
+      ASSERT_TRUE(world.append_to(shard_key(1), 8000) && world.flush());
+    }
+  }
+  void run_idle_jobs() {
+    // The first look only notes how fast the active segment fills.
+    for (int looks = 0; looks < 2;) {
+      const auto job = world.log().take_idle(world.log().durable());
+      looks += job == nullptr ? 1 : 0;
+      if (job == nullptr) continue;
+      ASSERT_TRUE(job->run() && job->publish() && world.log().complete_idle(*job, {}));
+    }
+  }
+  // Few kinds of records, so that most words are absent.
+  void append_odd(Odd& odd, int count) {
+    const std::array kinds = {odd.record(), odd.record(), odd.record()};
+    constexpr std::array<std::optional<Level>, 4> kLevels = {
+        {std::nullopt, Level::kInfo, Level{11}, Level::kError}};
+    Random& random = odd.random();
+    for (int i = 0; i < count; ++i) {
+      std::vector<Made> records(1 + random.below(20), kinds.at(random.below(kinds.size())));
+      for (Made& made : records) {
+        if (random.chance(1, 6)) made = kinds.at(random.below(kinds.size()));
+        made.level = kLevels.at(random.below(i % 2 == 0 ? 4 : 2));
+        made.time = kStart + static_cast<TimeMs>(1000 * (batches.size() * 2 + random.below(4)));
+      }
+      append(batch_of(records, end, random.chance(1, 5) ? Codec::kZstd : Codec::kNone));
+    }
+  }
+  Question odd_question(Odd& odd) const {
+    Random& random = odd.random();
+    auto query = query::Query::parse(odd.query());
+    Question question{.query = query.value_or(*query::Query::parse("")),
+                      .wish = {.by = odd.count_by()}};
+    if (random.chance(1, 2)) question.wish.level_mask = question.query.levels();
+    if (random.chance(1, 8)) question.wish.level_mask = level_bit(Level::kInfo);
+    if (random.chance(1, 3)) question.wish.from = Offset(random.below(end.value()));
+    if (random.chance(1, 3)) question.wish.below = Offset(random.below(end.value()));
+    if (random.chance(1, 8)) question.wish.since = static_cast<TimeUs>(random.below(1000));
+    if (random.chance(1, 8)) question.wish.until = static_cast<TimeUs>(random.below(2000));
+    if (random.chance(1, 4)) question.bytes_max = 1 + random.below(2000);
+    return question;
+  }
+
+  // What a client does with a batch.
+  static void read(const Question& question, const Entry& batch, Answer* found, Answer* counted) {
+    const RecordCounter::Wish& wish = question.wish;
+    each_record(batch, [&](const ReadRecord& record) {
+      if (record.offset < wish.from || (level_bit(record.level) & wish.level_mask) == 0 ||
+          !question.query.matches(record)) {
+        return;
+      }
+      if (found != nullptr) found->offsets.push_back(record.offset);
+      if (counted != nullptr && record.offset < wish.below &&
+          batch.header.append_time >= wish.since && batch.header.append_time < wish.until) {
+        counted->add(counts_in(wish.by, record));
+      }
+    });
+  }
+  [[nodiscard]] Answer truth(const Question& question) const {
+    Answer answer;
+    for (const Entry& batch : batches) read(question, batch, &answer, &answer);
+    return answer;
+  }
+  // A search and a count.
+  Answer ask(const Question& question) {
+    Answer answer;
+    for (const bool counts : {false, true}) {
+      for (RecordCounter::Wish wish = question.wish; wish.from < end;) {
+        const auto filter =
+            std::make_shared<Watched<RecordFilter>>(RecordFilter(question.query), looked);
+        const auto counter =
+            std::make_shared<Watched<RecordCounter>>(RecordCounter(question.query, wish), looked);
+        const storage::SearchResult result = world.log().search_shard(
+            shard_key(0),
+            {.from = wish.from,
+             .below = end,
+             .bytes_max = question.bytes_max,
+             .level_mask = wish.level_mask},
+            counts ? std::shared_ptr<storage::BatchJudge>(counter) : filter)();
+        if (!result.last) return {.offsets = {Offset(UINT64_MAX), wish.from}};
+        answer.add(counter->judge.counts());
+        for (const Entry& batch : result.wanted) {
+          read(question, batch, counts ? nullptr : &answer, counts ? &answer : nullptr);
+        }
+        wish.from = result.last->end;
+      }
+    }
+    return answer;
+  }
+  // Returns how many batches had to be read for it.
+  std::size_t expect_truth(std::string_view query, const CountBy& by = {}) {
+    looked = 0;
+    const Question question{.query = *query::Query::parse(query), .wish = {.by = by}};
+    EXPECT_TRUE(ask(question) == truth(question)) << query;
+    return looked;
+  }
+
+  jepsen::SimDisk disk;
+  storage::LogWorld world{disk.root(), 1};
+  std::vector<Entry> batches;
+  Offset end;
+  std::size_t looked = 0;
+};
+
+TEST_F(SearchedLog, AnswersAreTheSameWithAndWithoutFinders) {
+  Odd odd(2);
+  for (int segment = 0; segment < 6; ++segment) {
+    append_odd(odd, 10);
+    // A footer that is large for the shard, which a count then tries to do without.
+    for (int i = 0; segment % 2 == 1 && i < 60; ++i) world.append_to(shard_key(2), 100);
+    if (segment < 4) seal();
+  }
+  std::vector<std::pair<Question, Answer>> all;
+  for (int i = 0; i < (full_proof() ? 10'000 : kSanitized ? 60 : 600); ++i) {
+    Question question = odd_question(odd);
+    all.emplace_back(question, truth(question));
+  }
+  const auto ask_all = [&](std::string_view how) {
+    looked = 0;
+    for (std::size_t i = 0; i < all.size() && !HasFailure(); ++i) {
+      EXPECT_TRUE(ask(all[i].first) == all[i].second) << how << ", question " << i;
+    }
+    return looked;
+  };
+  const std::size_t without = ask_all("without finders");
+  run_idle_jobs();
+  const std::size_t with = ask_all("with finders");
+  EXPECT_LT(with, without / 2);
+  const std::string first = storage::finder_file_name(SegmentId(1));
+  disk.put(first, disk.contents(storage::finder_file_name(SegmentId(2))));
+  disk.erase(storage::finder_file_name(SegmentId(3)));
+  EXPECT_GT(ask_all("with the finder of another segment"), with);
+  // Both were noticed, and are built again.
+  EXPECT_EQ(world.log().usage().waiting_segments, 2U);
+  run_idle_jobs();
+  EXPECT_EQ(ask_all("with finders that were built again"), with);
+}
+
+TEST_F(SearchedLog, NoFlippedByteOfAFinderChangesAnAnswer) {
+  for (int i = 0; i < 8; ++i) {
+    const Made made{.text = fmt::format("word{}", i),
+                    .fields = {{.name = "host", .value = fmt::format("web{}", i % 3)}},
+                    .level = i % 2 == 0 ? Level::kInfo : Level::kError,
+                    .time = kStart + TimeMs{1000} * i};
+    std::vector<Made> records(10, made);
+    records.back().time += 500;
+    append(batch_of(records, end));
+  }
+  seal();
+  world.options.before_packing = nullptr;
+  ASSERT_TRUE(world.open());
+  run_idle_jobs();
+  const std::string path = storage::finder_file_name(SegmentId(1));
+  const std::size_t size = disk.contents(path).size();
+  for (std::size_t byte = 0; byte < size && !HasFailure(); byte += kSanitized ? 5 : 1) {
+    SCOPED_TRACE(byte);
+    disk.flip(path, byte, 0x04);
+    // The log would not use the finder again.
+    for (const char* const query : {"-word3", "level:error host=web1 _time:<@1700000007.2"}) {
+      ASSERT_TRUE(world.open());
+      expect_truth(query, {.interval = 300'000, .field = "nothing", .second_field = "host"});
+    }
+    disk.flip(path, byte, 0x04);
+  }
+}
+
+TEST_F(SearchedLog, EverydayQuestionsReadNextToNothing) {
+  world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{4} << 20;
+  ASSERT_TRUE(world.open());
+  seal();
+  constexpr std::size_t kBatches = 40;
+  for (std::size_t i = 0; i < kBatches; ++i) {
+    std::vector<Made> records;
+    for (std::size_t n = i * 1000; n < (i + 1) * 1000; ++n) {
+      records.push_back(
+          {.text = n % 50 == 0 ? fmt::format(R"({{"host":"web{}"}})", n % 300) : "done",
+           .fields = {{.name = "trace", .value = fmt::format("t{}", n)},
+                      {.name = "host", .value = fmt::format("web{}", n % 300)},
+                      {.name = "ms", .value = std::to_string(n % 2001)}},
+           .level = n % 50 == 0 ? Level::kError : Level::kInfo,
+           .time = kStart + static_cast<TimeMs>(n)});
+    }
+    append(batch_of(records, end));
+  }
+  // First with finders in memory, then with one on the disk.
+  for (int round = 0; round < 2; ++round) {
+    run_idle_jobs();
+    // Its block, for the search and for the count.
+    EXPECT_LE(expect_truth("trace:t31234"), 2 * kBatches / 4);
+    EXPECT_EQ(expect_truth("nowhere"), 0U);
+    EXPECT_EQ(expect_truth("_time:>=@1700000010.5 _time:<@1700000010.6"), 1U);
+    // The search reads what it returns; the count reads nothing.
+    EXPECT_EQ(
+        expect_truth("level:error -nowhere", {.interval = 700'000, .field = "host", .of = "ms"}),
+        kBatches);
+    EXPECT_EQ(expect_truth("level:error _label.ms:*", {.field = "_label.host"}), kBatches);
+    // Too many values for a column.
+    EXPECT_EQ(expect_truth("ms>=2000", {.field = "trace"}), 2U * 19);
+    seal();
+  }
+}
+
+TEST_F(SearchedLog, BatchesThatTheBuilderHasNoMemoryForAreRead) {
+  world.options.finder_memory_bytes = 3000;
+  ASSERT_TRUE(world.open());
+  for (int i = 0; i < 10; ++i) {
+    append(batch_of(std::vector(100, Made{.text = fmt::format("word{}", i)}), end));
+  }
+  seal();
+  run_idle_jobs();
+  const std::size_t unseen = expect_truth("word9");
+  EXPECT_GT(unseen, 2U);
+  EXPECT_LT(unseen, 20U);
+}
+
+// ---------------------------------------------------------------- at the limits of a finder
+
+using storage::FinderWriter;
+
+// Data with `size` of something that a finder limits. The field "v" is the one at the limit.
+struct IndexLimit {
+  // For GoogleTest, which would print addresses into the names of the tests.
+  friend std::ostream& operator<<(std::ostream& out, const IndexLimit& value) {
+    return out << value.name;
+  }
+
+  const char* name = "";
+  std::size_t limit = 0;
+  std::function<std::vector<Made>(std::size_t size)> records;
+};
+
+std::vector<Made> with_values(std::size_t count,
+                              const std::function<std::string(std::size_t)>& value) {
+  std::vector<Made> records;
+  records.reserve(count);
+  for (std::size_t i = 0; i < count; ++i) {
+    records.push_back({.text = "x", .fields = {{.name = "v", .value = value(i)}}});
+  }
+  return records;
+}
+std::string number_text(std::size_t i) { return std::to_string(i); }
+
+// Enough ordinary records for columns, and then `last`.
+std::vector<Made> ending_with(Made last) {
+  auto records = with_values(FinderWriter::kRecordsMin, number_text);
+  records.push_back(std::move(last));
+  return records;
+}
+
+std::string words_text(std::size_t count) {
+  std::string text = "w0";
+  for (std::size_t i = 1; i < count; ++i) text += fmt::format(" w{}", i);
+  return text;
+}
+
+std::vector<IndexLimit> column_limits() {
+  const auto named = [](const std::string& name) {
+    return ending_with({.text = "x", .fields = {{.name = name, .value = "7"}}});
+  };
+  return {
+      {.name = "Values",
+       .limit = FinderWriter::kValuesMax,
+       .records =
+           [](std::size_t size) {
+             return with_values(size, [](std::size_t i) {
+               return i % 2 == 0 ? fmt::format("k{}", i) : number_text(i);
+             });
+           }},
+      {.name = "Numbers",
+       .limit = FinderWriter::kNumbersMax,
+       .records = [](std::size_t size) { return with_values(size, number_text); }},
+      {.name = "CodesOfOneByte",
+       .limit = 256 - storage::FinderColumn::kFirst,
+       .records = [](std::size_t size) { return with_values(size, number_text); }},
+      {.name = "Records",
+       .limit = FinderWriter::kRecordsMin,
+       .records = [](std::size_t size) { return with_values(size, number_text); }},
+      {.name = "ValueBytes",
+       .limit = FinderWriter::kValueBytesMax,
+       .records =
+           [](std::size_t size) {
+             return ending_with({.text = "v=" + std::string(size - 1, '0') + "7"});
+           }},
+      {.name = "NameBytes",
+       .limit = FinderWriter::kValueBytesMax,
+       .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
+      {.name = "ListedNameBytes",
+       .limit = 255,
+       .records = [named](std::size_t size) { return named(std::string(size, 'n')); }},
+      // The level and the names take two columns, and v is the last one.
+      {.name = "Columns",
+       .limit = FinderWriter::kColumnsMax,
+       .records =
+           [](std::size_t size) {
+             auto records = with_values(FinderWriter::kRecordsMin, number_text);
+             records.front().fields.clear();
+             for (std::size_t i = 3; i < size; ++i)
+               records.front().text += fmt::format(" c{}=1", i);
+             return records;
+           }},
+  };
+}
+
+std::vector<IndexLimit> word_limits() {
+  const auto with_words = [](std::size_t size) { return ending_with({.text = words_text(size)}); };
+  return {
+      {.name = "BlockWords",
+       .limit = FinderWriter::kBlockWords,
+       .records =
+           [](std::size_t size) {
+             // "x" and the values are words, too. Another batch follows.
+             auto records = with_values(200, [](std::size_t i) { return number_text(i % 9); });
+             records.front().text = words_text(size - 10);
+             records.back().text = "later";
+             return records;
+           }},
+      {.name = "WordTable",
+       .limit = 2 * FinderWriter::kBlockWords - FinderWriter::kRecordsMin - 1,
+       .records = with_words},
+      {.name = "WordsOfAPhrase", .limit = 12, .records = with_words},
+      {.name = "BlockBytes",
+       .limit = FinderWriter::kBlockBytesMax,
+       .records =
+           [](std::size_t size) {
+             auto records = with_values(200, number_text);
+             records[0].text = records[1].text = std::string(size / 2, ' ');
+             records.back().text = "later";
+             return records;
+           }},
+  };
+}
+
+class SearchAtALimit : public SearchedLog,
+                       public ::testing::WithParamInterface<std::tuple<IndexLimit, int>> {
+ protected:
+  void append_all(std::vector<Made> records) {
+    constexpr std::size_t kBatchRecords = 100;
+    for (std::size_t i = 0; i < records.size(); ++i) {
+      records[i].level = i % 3 == 0 ? Level::kError : Level::kInfo;
+      records[i].time = kStart + static_cast<TimeMs>(i);
+    }
+    for (std::span<const Made> rest = records; !rest.empty();) {
+      const auto some = rest.first(std::min(kBatchRecords, rest.size()));
+      append(batch_of({some.begin(), some.end()}, end));
+      rest = rest.subspan(some.size());
+    }
+  }
+
+  // Each kind of filter and each kind of count, about the last record and about others.
+  [[nodiscard]] static std::vector<Question> questions_about(const Made& last) {
+    const std::string name = last.fields.empty() ? "v" : last.fields.front().name;
+    const std::string value = last.fields.empty() ? "7" : last.fields.front().value;
+    const std::string last_word = last.text.substr(last.text.rfind(' ') + 1);
+    std::vector<Question> questions;
+    for (const std::string& filter : std::vector<std::string>{
+             value, query::quoted(last_word), query::quoted(last.text.substr(0, 200)),
+             query::quoted(words_text(12) + " absent"), value + "*", "~7$", name + "=" + value,
+             query::quoted(name) + "=" + value, name + ":" + value, name + ":*", name + "=*7",
+             name + ":~7$", name + ">=7", name + ":7..7", "absent:*", "level:error v<50"}) {
+      for (const std::string& text : {filter, "NOT (" + filter + ")"}) {
+        questions.push_back({.query = *query::Query::parse(text)});
+      }
+    }
+    for (const CountBy& by :
+         std::vector<CountBy>{{.field = name},
+                              {.field = "absent"},
+                              {.level = true, .field = "v", .second_field = name},
+                              {.interval = 7'000, .field = "", .of = name}}) {
+      for (const char* const text : {"", "level:error _time:>=@1700000000.005"}) {
+        questions.push_back({.query = *query::Query::parse(text), .wish = {.by = by}});
+      }
+    }
+    return questions;
+  }
+};
+
+TEST_P(SearchAtALimit, AnswersAreTheSameWithAndWithoutFinders) {
+  world.options.segment_bytes_min = world.options.segment_bytes_max = std::size_t{2} << 20;
+  world.options.before_packing = nullptr;
+  ASSERT_TRUE(world.open());
+  seal();
+  const auto& [limit, beyond] = GetParam();
+  const auto records =
+      limit.records(static_cast<std::size_t>(static_cast<int>(limit.limit) + beyond));
+  append_all(records);
+  seal();
+  std::vector<std::pair<Question, Answer>> all;
+  for (const Question& question : questions_about(records.back())) {
+    all.emplace_back(question, truth(question));
+  }
+  const auto ask_all = [&](std::string_view how) {
+    looked = 0;
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      EXPECT_TRUE(ask(all[i].first) == all[i].second) << how << ", question " << i;
+    }
+    return looked;
+  };
+  const std::size_t without = ask_all("without finders");
+  run_idle_jobs();
+  EXPECT_LT(ask_all("with finders"), without);
+}
+
+std::string limit_name(const ::testing::TestParamInfo<SearchAtALimit::ParamType>& info) {
+  const auto& [limit, beyond] = info.param;
+  constexpr std::array kSides = {"Below", "At", "Beyond"};
+  return std::string(kSides.at(static_cast<std::size_t>(beyond) + 1)) + limit.name;
+}
+INSTANTIATE_TEST_SUITE_P(Columns, SearchAtALimit,
+                         ::testing::Combine(::testing::ValuesIn(column_limits()),
+                                            ::testing::Values(-1, 0, 1)),
+                         limit_name);
+INSTANTIATE_TEST_SUITE_P(Words, SearchAtALimit,
+                         ::testing::Combine(::testing::ValuesIn(word_limits()),
+                                            ::testing::Values(-1, 0, 1)),
+                         limit_name);
+
+TEST_F(SearchedLog, AnswersAreTheSameWhereverTheBuilderRunsOutOfMemory) {
+  Odd odd(3);
+  append_odd(odd, 12);
+  seal();
+  world.options.before_packing = nullptr;
+  std::vector<std::pair<Question, Answer>> all;
+  for (int i = 0; i < (kSanitized ? 10 : 40); ++i) {
+    Question question = odd_question(odd);
+    all.emplace_back(question, truth(question));
+  }
+  for (std::size_t bytes = 100; bytes < 6000 && !HasFailure(); bytes += 197) {
+    world.options.finder_memory_bytes = bytes;
+    ASSERT_TRUE(world.open());
+    run_idle_jobs();
+    for (const auto& [question, answer] : all) EXPECT_TRUE(ask(question) == answer) << bytes;
+    disk.erase(storage::finder_file_name(SegmentId(1)));
+  }
+}
+
+TEST_F(SearchedLog, ABatchThatCannotBeDecodedIsReturned) {
+  append(batch_of(std::vector(100, Made{.text = "fine"}), end));
+  Entry broken = batch_of({{.text = "hidden"}}, end);
+  broken.payload.unshare().back() ^= std::byte{1};
+  broken.header.payload_crc = crc32c(broken.payload.bytes());
+  append(broken);
+  seal();
+  run_idle_jobs();
+  const auto found =
+      world.log().search_shard(shard_key(0), {.from = Offset(), .below = end},
+                               std::make_shared<RecordFilter>(*query::Query::parse("hidden")))();
+  ASSERT_EQ(found.wanted.size(), 1U);
+  EXPECT_EQ(found.wanted.front().header.base_offset, Offset(100));
+}
+
+// So that the reader is told of them.
+TEST_F(SearchedLog, ASearchEndsBeforeOffsetsThatAreMissing) {
+  append(batch_of(std::vector(100, Made{.text = "a"}), end));
+  append(batch_of(std::vector(100, Made{.text = "b"}), end + 5));
+  seal();
+  const Question question{.query = *query::Query::parse("nowhere")};
+  EXPECT_EQ(ask(question).offsets, (std::vector{Offset(UINT64_MAX), Offset(100)}));
+  run_idle_jobs();
+  EXPECT_EQ(ask(question).offsets, (std::vector{Offset(UINT64_MAX), Offset(100)}));
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,228 @@
+// The Balancer and the Placer together, on four simulated nodes that differ in free disk, state and
+// role. shard_balance_test.cc has their pure parts.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <set>
+#include <vector>
+
+#include "net/proto/client.pb.h"
+#include "net/proto/moves.pb.h"
+#include "raft/base/types.h"
+#include "server/group/data/data_group.h"
+#include "server/group/router.h"
+#include "tests/server/batches.h"
+#include "tests/server/move_fixture.h"
+#include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using ::testing::Contains;
+using ::testing::HasSubstr;
+
+constexpr std::int64_t kSecond = 1'000'000;
+constexpr std::size_t kNodes = 4;
+// Enough for one measurement.
+constexpr int kMeasureSeconds = 11;
+
+// Each disk has room for 100 empty replicas, so one replica takes 1 % of it.
+class WholeBalancer : public ::testing::Test {
+ protected:
+  void begin(std::uint32_t groups) {
+    for (std::size_t i = 0; i < kNodes; ++i) cluster.cell(i).groups = groups;
+    ASSERT_TRUE(cluster.start_all());
+    ASSERT_TRUE(
+        cluster.wait([this] { return cluster.leader(kMetaGroup) && cluster.leader(kOne); }));
+    ASSERT_TRUE(cluster.node(0).host().router().on_group(
+        kOne, [this](DataGroup& group) { percent = group.replica().log().usage().disk_bytes; }));
+    testing::greet(cluster);
+    clients = std::make_unique<testing::InnerClients>(cluster);
+    run(60);
+  }
+  void run(int seconds) {
+    const std::vector<std::byte> batch = testing::make_batch(1, {});
+    for (int second = 0; second < seconds; ++second) {
+      for (std::size_t i = 0; i < kNodes; ++i) {
+        if (!cluster.up(i)) continue;
+        cluster.node(i).disk_use = {other.at(i) * percent + replica_bytes(i), 100 * percent};
+        cluster.node(i).balance();
+      }
+      for (const ShardKey shard : busy) {
+        const std::size_t to = cluster.leader(table()->group_of(shard).value_or(kOne)).value_or(0);
+        for (int i = 0; i < 160; ++i) {
+          cluster.node(to).send(testing::append_request(shard.stream.value(), shard.shard.value()),
+                                batch);
+        }
+      }
+      clients->advance(kSecond);
+    }
+  }
+  std::uint64_t replica_bytes(std::size_t node) {
+    std::uint64_t bytes = 0;
+    // Under load, replicas grow by more than these small disks hold.
+    if (!busy.empty()) return bytes;
+    for (const GroupId group : table()->groups()) {
+      if (cluster.node(node).host().router().seat(group) != nullptr) bytes += percent;
+    }
+    return bytes;
+  }
+  // Lets other files take so much that the node's disk is now `full` % full.
+  void fill(std::size_t node, std::uint64_t full) {
+    other.at(node) = full - replica_bytes(node) / percent;
+  }
+
+  std::size_t meta_leader() { return cluster.leader(kMetaGroup).value_or(0); }
+  Router::TablePtr table() { return cluster.node(meta_leader()).host().router().table(); }
+  // The data groups that should have a replica on the node.
+  std::set<GroupId> groups_on(std::size_t node) {
+    std::set<GroupId> groups;
+    const auto routes = table();
+    const NodeId id = cluster.cell(node).self.node;
+    for (const auto& [group, route] : routes->group_routes()) {
+      if (group != kMetaGroup && std::ranges::count(route.replicas, id, &ReplicaId::node) > 0) {
+        groups.insert(group);
+      }
+    }
+    return groups;
+  }
+  wire::Response ask(const wire::Request& request) {
+    wire::Response response = clients->call(meta_leader(), request).response;
+    EXPECT_FALSE(response.has_failure()) << response.failure().message();
+    return response;
+  }
+  wire::BalanceState state() {
+    wire::Request request;
+    request.mutable_shards()->mutable_balance();
+    return ask(request).shards().balance();
+  }
+  void switch_balance(bool on) {
+    wire::Request request;
+    request.mutable_shards()->mutable_balance()->set_on(on);
+    ask(request);
+  }
+  // From now on, four shards in group 1 take 2.5 MiB/s together.
+  void load_group_one() {
+    wire::Request request = testing::create_request("app");
+    request.mutable_create_stream()->set_shards(32);
+    const wire::StreamInfo stream = ask(request).create_stream().stream();
+    for (const wire::ShardPlacement& shard : stream.shards()) {
+      if (GroupId(shard.group()) != kOne || busy.size() == 4) continue;
+      busy.push_back({.stream = StreamId(stream.id()), .shard = ShardNumber(shard.shard())});
+    }
+    run(5 * kMeasureSeconds);
+  }
+
+  static constexpr GroupId kOne{1};
+  static constexpr GroupId kTwo{2};
+  testing::SimCluster cluster{kNodes};
+  std::unique_ptr<testing::InnerClients> clients;
+  // Bytes in 1 % of a disk, and the percentage of each disk that other files take.
+  std::uint64_t percent = 0;
+  std::array<std::uint64_t, kNodes> other{};
+  std::vector<ShardKey> busy;
+};
+
+TEST_F(WholeBalancer, AGroupTakesNoShardWhileItsLeaderOrAFollowerIsShortOfDisk) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  switch_balance(false);
+  load_group_one();
+  for (std::size_t node = 0; node < kNodes; ++node) {
+    other.fill(79);
+    other.at(node) = 81;
+    run(kMeasureSeconds);
+    EXPECT_EQ(state().next().empty(), groups_on(node).contains(kTwo)) << "node " << node + 1;
+  }
+  EXPECT_TRUE(state().done().empty());
+  other.fill(79);
+  switch_balance(true);
+  run(50);
+  const wire::BalanceState after = state();
+  EXPECT_EQ(after.done_size(), 2);
+  for (const wire::BalanceMove& move : after.done()) EXPECT_EQ(GroupId(move.to()), kTwo);
+}
+
+TEST_F(WholeBalancer, NoShardMovesWhileANodeIsSilent) {
+  ASSERT_NO_FATAL_FAILURE(begin(2));
+  switch_balance(false);
+  load_group_one();
+  run(70);
+  ASSERT_FALSE(state().next().empty());
+  std::size_t follower = 0;
+  while (follower == meta_leader() || cluster.leader(kOne) == follower ||
+         cluster.leader(kTwo) == follower) {
+    ++follower;
+  }
+  cluster.kill(follower);
+  run(kMeasureSeconds);
+  switch_balance(true);
+  run(2 * kMeasureSeconds);
+  EXPECT_THAT(state().remarks(), Contains(HasSubstr("does not answer")));
+  EXPECT_TRUE(state().done().empty());
+}
+
+TEST_F(WholeBalancer, ADiskGivesReplicasAwayOnlyAboveItsLimitAndOnlyToDisksWithRoom) {
+  ASSERT_NO_FATAL_FAILURE(begin(7));
+  const std::array before = {groups_on(0), groups_on(1), groups_on(2), groups_on(3)};
+  const auto unchanged = [&] {
+    run(2 * kMeasureSeconds);
+    return before == std::array{groups_on(0), groups_on(1), groups_on(2), groups_on(3)};
+  };
+  fill(0, 84);
+  EXPECT_TRUE(unchanged()) << "below the limit";
+  switch_balance(false);
+  run(kMeasureSeconds);
+  fill(0, 86);
+  EXPECT_TRUE(unchanged()) << "the balance is off";
+  for (std::size_t node = 1; node < kNodes; ++node) fill(node, 75);
+  run(kMeasureSeconds);
+  switch_balance(true);
+  EXPECT_TRUE(unchanged()) << "no disk has room";
+  fill(2, 73);
+  EXPECT_FALSE(unchanged());
+  EXPECT_EQ(groups_on(0).size(), before[0].size() - 1);
+  EXPECT_EQ(groups_on(1), before[1]);
+  EXPECT_EQ(groups_on(2).size(), before[2].size() + 1);
+  EXPECT_EQ(groups_on(3), before[3]);
+}
+
+TEST_F(WholeBalancer, AnEmptyDiskThatIsDrainedGetsNoReplicaFromAFullOne) {
+  ASSERT_NO_FATAL_FAILURE(begin(7));
+  wire::Request drain;
+  drain.mutable_drain_node()->set_node(4);
+  drain.mutable_drain_node()->set_draining(true);
+  ask(drain);
+  run(60);
+  fill(0, 95);
+  run(3 * kMeasureSeconds);
+  EXPECT_TRUE(groups_on(3).empty());
+  EXPECT_EQ(groups_on(0).size(), 7U);
+}
+
+TEST_F(WholeBalancer, AFullDiskDoesNotGetItsReplicasBackWhileItsNodeDoesNotReport) {
+  ASSERT_NO_FATAL_FAILURE(begin(7));
+  const std::size_t full = (meta_leader() + 1) % kNodes;
+  const std::size_t before = groups_on(full).size();
+  fill(full, 87);
+  run(60);
+  const std::set<GroupId> relieved = groups_on(full);
+  ASSERT_EQ(relieved.size(), before - 2);
+  // It takes part in Raft, as after a restart, but its disk is not known.
+  clients->loses = [](const wire::Request& request) { return request.section().has_load(); };
+  run(2 * kMeasureSeconds);
+  EXPECT_EQ(groups_on(full), relieved);
+  cluster.kill(full);
+  clients->advance(10 * kSecond);
+  run(3 * kMeasureSeconds);
+  EXPECT_EQ(groups_on(full), relieved);
+}
+
+}  // namespace
+}  // namespace lignum::server

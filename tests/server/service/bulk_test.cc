@@ -1,0 +1,143 @@
+// Bulk requests and watches against one node. authorization_test.cc checks their rights.
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "net/proto/client.pb.h"
+#include "net/wire/message.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/group/data/change_feed.h"
+#include "server/service/call.h"
+#include "tests/server/batches.h"
+#include "tests/server/memory_node.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+// A node with one data group and two streams of two shards.
+class BulkTest : public testing::NodeTest {
+ protected:
+  void SetUp() override {
+    cell.groups = 1;
+    start();
+    app = create("app");
+    web = create("web");
+  }
+
+  // Reads shard 0 of each stream from its offset.
+  wire::BulkReply read(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& from,
+                       std::uint32_t bytes_max = 1 << 20) {
+    wire::Request request;
+    wire::BulkRequest& bulk = *request.mutable_bulk();
+    bulk.set_group(group_of(app, 0).value());
+    bulk.set_bytes_max(bytes_max);
+    bulk.mutable_read()->set_bytes_max(1 << 20);
+    for (const auto& [stream, offset] : from) {
+      wire::BulkShard& shard = *bulk.add_shards();
+      shard.set_stream(stream);
+      shard.set_from_offset(offset);
+    }
+    return node->call(request).value_or(Answer()).response.bulk();
+  }
+
+  // Watches `app` alone.
+  wire::Request watch(TimeUs since) {
+    wire::Request request;
+    wire::WatchRequest& body = *request.mutable_watch();
+    body.set_group(group_of(app, 0).value());
+    body.set_since_us(since);
+    body.add_stream_ranges(app);
+    body.add_stream_ranges(app + 1);
+    body.set_wait_ms(5000);
+    return request;
+  }
+
+  static wire::WatchReply reply_of(const std::optional<Answer>& answer) {
+    return answer ? answer->response.watch() : wire::WatchReply();
+  }
+
+  std::uint64_t app = 0;
+  std::uint64_t web = 0;
+};
+
+TEST_F(BulkTest, ReadsUpToItsLimitAndNamesTheTimeOfWhatItPostpones) {
+  const std::uint64_t idle = create("idle");
+  append(app, 0, 2);
+  const TimeUs time = append(web, 0, 3).value_or(Answer()).response.append().append_time_us();
+  const wire::BulkReply reply = read({{app, 0}, {web, 0}, {idle, 0}, {app, 9}, {idle + 1, 0}}, 1);
+  ASSERT_EQ(reply.results_size(), 5);
+  EXPECT_EQ(reply.results(0).read().next_offset(), 2U);
+  EXPECT_TRUE(reply.results(1).postponed());
+  EXPECT_EQ(reply.results(1).next_time_us(), time);
+  EXPECT_TRUE(reply.results(2).unchanged());
+  // Above the end, and no stream.
+  EXPECT_EQ(reply.results(3).outcome_case(), wire::BulkResult::OUTCOME_NOT_SET);
+  EXPECT_EQ(reply.results(4).outcome_case(), wire::BulkResult::OUTCOME_NOT_SET);
+  EXPECT_EQ(read({{app, 0}, {web, 0}}).results(1).read().next_offset(), 3U);
+}
+
+TEST_F(BulkTest, TooManyShardsAreRefused) {
+  wire::Request request;
+  request.mutable_bulk()->mutable_offsets();
+  while (std::cmp_less_equal(request.bulk().shards_size(), net::kBulkShardsMax)) {
+    request.mutable_bulk()->add_shards();
+  }
+  EXPECT_EQ(testing::code_of(node->call(request)), Errc::kInvalidArgument);
+}
+
+TEST_F(BulkTest, AWatchWaitsForAChangeOfItsOwnStreams) {
+  const testing::Pending pending = node->send(watch(read({}).closed_time_us()));
+  append(web, 0, 1);
+  EXPECT_FALSE(pending->has_value());
+  const TimeUs time = append(app, 1, 1).value_or(Answer()).response.append().append_time_us();
+  const wire::WatchReply reply = reply_of(*pending);
+  ASSERT_EQ(reply.changed_size(), 1);
+  EXPECT_EQ(reply.changed(0).stream(), app);
+  EXPECT_EQ(reply.changed(0).shard(), 1U);
+  EXPECT_EQ(reply.closed_time_us(), time);
+
+  wire::Request removal;
+  removal.mutable_delete_stream()->set_name("app");
+  const wire::Request again = watch(time);
+  node->call(removal);
+  EXPECT_EQ(reply_of(node->call(again)).changed_size(), 2);
+}
+
+TEST_F(BulkTest, AWatchClosesTheTimeOfAnIdleGroup) {
+  const TimeUs since = read({}).closed_time_us();
+  wire::Request request = watch(since);
+  request.mutable_watch()->set_close_us(since + 1000);
+  EXPECT_GE(reply_of(node->call(request)).closed_time_us(), since + 1000);
+}
+
+TEST_F(BulkTest, AWatchFromATimeThatIsNotInTheJournalGetsAReset) {
+  const TimeUs since = read({}).closed_time_us();
+  // No entry has this time, so the reader knows another history.
+  EXPECT_TRUE(reply_of(node->call(watch(since + 1))).reset());
+  append(app, 0, 1);
+  // Many appends share a flush, which is slow in the memory log.
+  for (std::size_t i = 2; i < ChangeFeed::kEntriesMax; ++i) {
+    node->send(testing::append_request(web, 0), testing::make_batch(1, {}));
+    if (i % 256 == 0) node->world.run();
+  }
+  node->world.run();
+  EXPECT_EQ(reply_of(node->call(watch(since))).changed_size(), 1);
+  append(web, 0, 1);
+  EXPECT_TRUE(reply_of(node->call(watch(since))).reset());
+
+  const TimeUs before_restart = read({}).closed_time_us();
+  append(app, 0, 1);
+  restart_after_kill();
+  EXPECT_TRUE(reply_of(node->call(watch(before_restart))).reset());
+}
+
+}  // namespace
+}  // namespace lignum::server

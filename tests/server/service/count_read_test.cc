@@ -1,0 +1,257 @@
+// Reads that return how many records match, and not the records.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/client/tail/tail_query.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "server/search/index_filter.h"
+#include "server/service/call.h"
+#include "storage/format/compression.h"
+#include "storage/format/level.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_builder.h"
+#include "storage/format/record_batch_reader.h"
+#include "storage/query/query.h"
+#include "tests/server/memory_node.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::append_request;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+using testing::NodeTest;
+using ::testing::Pair;
+using testing::read_request;
+
+constexpr TimeMs kStart = 1'700'000'000'000;
+
+class CountReadTest : public NodeTest {
+ protected:
+  CountReadTest() {
+    start();
+    stream_ = create("app");
+  }
+
+  struct Made {
+    TimeMs after = 0;  // since kStart
+    std::optional<Level> level;
+    std::string host;  // empty: no such field
+    std::string text = "text";
+  };
+  void append_batch(const std::vector<Made>& records, Codec codec = Codec::kNone) {
+    BatchBuilder builder;
+    for (const Made& record : records) {
+      std::vector<HeaderView> headers;
+      if (record.level) headers.push_back(level_header(*record.level));
+      if (!record.host.empty()) {
+        headers.push_back({.key = "host", .value = std::as_bytes(std::span(record.host))});
+      } else {
+        headers.push_back({.key = "other", .value = Bytes()});
+      }
+      ASSERT_TRUE(builder.add({.timestamp = kStart + record.after,
+                               .key = std::nullopt,
+                               .value = std::as_bytes(std::span(record.text)),
+                               .headers = headers}));
+    }
+    auto batch = builder.build(std::nullopt, codec);
+    ASSERT_TRUE(batch);
+    const auto answer = node->call(append_request(stream_, 0), std::move(*batch));
+    ASSERT_TRUE(answer && answer->response.has_append());
+  }
+
+  [[nodiscard]] wire::Request request(std::uint64_t from, const std::string& query) const {
+    auto request = read_request(stream_, 0, from);
+    request.mutable_read()->set_query(query);
+    return request;
+  }
+  // Reads to the end.
+  Counts count(wire::Request request) {
+    Counts all;
+    while (true) {
+      const auto answer = node->call(request);
+      EXPECT_TRUE(answer && answer->response.has_read());
+      if (!answer || !answer->response.has_read()) return all;
+      const wire::ReadReply& reply = answer->response.read();
+      EXPECT_EQ(reply.batches_size(), 0);
+      if (reply.counts_bytes() > 0) {
+        EXPECT_EQ(answer->payload.back().size(), reply.counts_bytes());
+        const auto some = net::counts_of(answer->payload.back().bytes());
+        EXPECT_TRUE(some);
+        for (const auto& [group, records] : some->records) all.records[group] += records;
+        all.other_fields.insert(some->other_fields.begin(), some->other_fields.end());
+      }
+      if (reply.next_offset() >= reply.watermark()) return all;
+      request.mutable_read()->set_from_offset(reply.next_offset());
+    }
+  }
+  // The same from the records themselves.
+  Counts count_returned(const CountBy& by, std::uint64_t from, std::uint64_t below,
+                        const std::string& text) {
+    Counts all;
+    const auto wanted = query::Query::parse(text);
+    auto request = read_request(stream_, 0, from);
+    std::vector<FieldView> fields;
+    while (true) {
+      const auto answer = node->call(request);
+      for (const Payload& batch : answer->payload) {
+        auto reader = BatchReader::open(batch.bytes());
+        while (const RecordView* const record = *reader->next()) {
+          const ReadRecord seen = view_of(*record, fields);
+          if (seen.offset < Offset(from) || seen.offset >= Offset(below)) continue;
+          if (!wanted->matches(seen)) continue;
+          const Counts one = counts_in(by, seen);
+          ++all.records[one.records.begin()->first];
+          all.other_fields.insert(one.other_fields.begin(), one.other_fields.end());
+        }
+      }
+      const wire::ReadReply& reply = answer->response.read();
+      if (reply.next_offset() >= reply.watermark()) return all;
+      request.mutable_read()->set_from_offset(reply.next_offset());
+    }
+  }
+
+  std::uint64_t stream_ = 0;
+};
+
+TEST_F(CountReadTest, CountsInGroups) {
+  append_batch({{.level = Level::kInfo, .host = "a"}, {.level = Level::kError, .host = "b"}});
+  append_batch({{.after = 60'000, .level = Level::kInfo, .host = "a"}, {.after = 60'001}});
+  auto wanted = request(0, "");
+  wire::CountWish& wish = *wanted.mutable_read()->mutable_count();
+  EXPECT_THAT(count(wanted).records, ElementsAre(Pair(RecordGroup{}, 4U)));
+  wish.set_field("host");
+  const Counts hosts = count(wanted);
+  EXPECT_THAT(hosts.records,
+              ElementsAre(Pair(RecordGroup{}, 1U), Pair(RecordGroup{.value = "a"}, 2U),
+                          Pair(RecordGroup{.value = "b"}, 1U)));
+  EXPECT_THAT(hosts.other_fields, ElementsAre("other"));
+  wish.clear_field();
+  wish.set_level(true);
+  wish.set_interval_us(1'000'000);
+  EXPECT_THAT(
+      count(wanted).records,
+      ElementsAre(Pair(RecordGroup{.time = kStart * 1000, .level = Level::kInfo}, 1U),
+                  Pair(RecordGroup{.time = kStart * 1000, .level = Level::kError}, 1U),
+                  Pair(RecordGroup{.time = (kStart + 60'000) * 1000}, 1U),
+                  Pair(RecordGroup{.time = (kStart + 60'000) * 1000, .level = Level::kInfo}, 1U)));
+}
+
+TEST_F(CountReadTest, CountsOnlyTheAppendTimesAskedFor) {
+  append_batch({{}, {}});
+  const auto answer = node->call(read_request(stream_, 0, 0));
+  const TimeUs appended = answer->response.read().batches(0).append_time_us();
+  auto wanted = request(0, "");
+  wire::CountWish& wish = *wanted.mutable_read()->mutable_count();
+  wish.set_since_us(appended);
+  wish.set_until_us(appended + 1);
+  EXPECT_THAT(count(wanted).records, ElementsAre(Pair(RecordGroup{}, 2U)));
+  wish.set_until_us(appended);
+  EXPECT_THAT(count(wanted).records, IsEmpty());
+  wish.clear_until_us();
+  wish.set_since_us(appended + 1);
+  EXPECT_THAT(count(wanted).records, IsEmpty());
+}
+
+TEST_F(CountReadTest, AQueryThatIsNotUnderstoodReturnsTheRecords) {
+  append_batch({{}, {}});
+  auto wanted = request(0, "disk )");
+  wanted.mutable_read()->mutable_count()->set_level(true);
+  const auto answer = node->call(wanted);
+  ASSERT_TRUE(answer);
+  EXPECT_EQ(answer->response.read().batches_size(), 1);
+  EXPECT_EQ(answer->response.read().counts_bytes(), 0U);
+}
+
+// Their counts would not fit into one message.
+TEST_F(CountReadTest, VeryManyLongValuesAreLeftToTheReader) {
+  for (int batch = 0; batch < 2; ++batch) {
+    std::vector<Made> records(batch == 0 ? 10 : 70);
+    for (std::size_t i = 0; i < records.size(); ++i) {
+      records[i].host = std::to_string(batch) + "/" + std::to_string(i) + std::string(90'000, 'x');
+    }
+    append_batch(records, Codec::kZstd);
+  }
+  auto wanted = request(0, "");
+  wanted.mutable_read()->mutable_count()->set_field("host");
+  const auto answer = node->call(wanted);
+  ASSERT_TRUE(answer && answer->response.has_read());
+  const wire::ReadReply& reply = answer->response.read();
+  EXPECT_EQ(reply.next_offset(), 80U);
+  EXPECT_EQ(reply.batches_size(), 1);
+  EXPECT_EQ(net::counts_of(answer->payload.back().bytes())->records.size(), 10U);
+}
+
+// Whole batches are often counted or left out by their header, or by a search through all of their
+// bytes: that must never change a result. Many times are equal to the bounds of intervals and
+// queries.
+TEST_F(CountReadTest, CountsWhatAReaderWouldCount) {
+  Random random(1, "counts");
+  const std::vector<std::optional<Level>> levels = {std::nullopt, Level::kInfo, Level::kError};
+  std::uint64_t end = 0;
+  const auto time = [&] {
+    const auto half_minute = static_cast<TimeMs>(random.below(10) * 30'000);
+    return half_minute + static_cast<TimeMs>(random.below(3)) - 1;
+  };
+  for (int i = 0; i < 60; ++i) {
+    const bool alike = random.below(2) == 0;
+    std::vector<Made> records(1 + random.below(5));
+    const TimeMs from = time();
+    for (Made& record : records) {
+      record.after = alike ? from : time();
+      record.level = levels.at(alike ? 1 : random.below(3));
+      record.host = random.below(2) == 0 ? "" : "web" + std::to_string(random.below(3));
+      record.text = random.below(2) == 0 ? "disk is hot" : "all is well";
+    }
+    append_batch(records);
+    end += records.size();
+  }
+  const std::vector<std::string> queries = {"",
+                                            "level:error",
+                                            "disk",
+                                            "web1",
+                                            "-web1 (hot OR web2)",
+                                            "host:web1 or level:info",
+                                            "-disk _time:<@1700000150",
+                                            "_time:>=@1700000060 _time:<@1700000120",
+                                            "_time:>@1700000060 _time:<=@1700000120"};
+  const std::vector<CountBy> ways = {{},
+                                     {.interval = 60'000'000},
+                                     {.level = true},
+                                     {.interval = 7'000'000, .level = true},
+                                     {.field = "host"}};
+  for (int i = 0; i < 400; ++i) {
+    const CountBy& by = ways.at(random.below(ways.size()));
+    const std::string& text = queries.at(random.below(queries.size()));
+    const std::uint64_t from = random.below(end);
+    const std::uint64_t below = from + random.below(end + 1 - from);
+    auto wanted = request(from, text);
+    wire::CountWish& wish = *wanted.mutable_read()->mutable_count();
+    wish.set_interval_us(by.interval);
+    wish.set_level(by.level);
+    wish.set_field(by.field);
+    wish.set_below_offset(below);
+    const Counts counted = count(wanted);
+    const Counts expected = count_returned(by, from, below, text);
+    ASSERT_EQ(counted.records, expected.records) << text << " from " << from << " to " << below;
+    ASSERT_EQ(counted.other_fields, expected.other_fields);
+  }
+}
+
+}  // namespace
+}  // namespace lignum::server

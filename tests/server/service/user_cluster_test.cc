@@ -1,0 +1,145 @@
+// Users on several nodes, of which some are behind.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <variant>
+
+#include "net/peer/peer_message.h"
+#include "net/proto/access.pb.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/login.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "server/access/caller.h"
+#include "server/service/call.h"
+#include "server/state/meta/user_table.h"
+#include "tests/server/cluster_fixture.h"
+#include "tests/server/sim_node.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::code_of;
+using ::testing::HasSubstr;
+
+class UserCluster : public testing::ClusterTest {
+ protected:
+  void serve_users() {
+    serve();
+    leader = *cluster.leader(kMetaGroup);
+    follower = (leader + 1) % 3;
+    key = add("ada", "admin", "");
+  }
+  // Returns the key.
+  std::string add(const std::string& name, const std::string& right, const std::string& names) {
+    wire::Request request;
+    wire::User& user = *request.mutable_users()->mutable_add();
+    user.set_name(name);
+    user.add_rules()->set_right(right);
+    user.mutable_rules(0)->set_names(names);
+    const auto added = cluster.call(leader, request);
+    EXPECT_TRUE(added && added->response.has_users());
+    return added->response.users().key();
+  }
+  static Caller logged_in(const std::string& user, const std::string& key) {
+    return {.login = std::make_shared<const net::Login>(
+                net::Login{.user = user, .key = net::hash_key(key)})};
+  }
+  [[nodiscard]] bool knows(std::size_t node, const std::string& user) {
+    return cluster.node(node).host().router().users()->contains(user);
+  }
+  Answer ask(std::size_t node, const Caller& caller) {
+    wire::Request request;
+    request.mutable_describe_stream()->set_name("app");
+    return ask(node, caller, request);
+  }
+  Answer ask(std::size_t node, const Caller& caller, wire::Request request) {
+    request.set_deadline_ms(3000);
+    const auto pending = cluster.node(node).send_as(caller, request);
+    EXPECT_TRUE(cluster.wait([&] { return pending->has_value(); }));
+    return **pending;
+  }
+
+  std::size_t leader = 0;
+  std::size_t follower = 0;
+  std::string key;
+};
+
+TEST_F(UserCluster, ANewUserCanWorkOnANodeThatDoesNotKnowHimYet) {
+  serve_users();
+  const ReplicaId behind = cluster.cell(follower).self;
+  cluster.on_deliver([&](const net::PeerMessage& message) { return message.to() != behind; });
+  const std::string his = add("ben", "read", "app");
+  cluster.on_deliver(nullptr);
+  ASSERT_FALSE(knows(follower, "ben"));
+  EXPECT_TRUE(ask(follower, logged_in("ben", his)).response.has_describe_stream());
+  EXPECT_EQ(code_of(ask(follower, logged_in("ben", "guessed"))), Errc::kUnauthenticated);
+}
+
+TEST_F(UserCluster, ANodeThatIsCutOffServesByItsRulesAndRefusesNobodyForCertain) {
+  serve_users();
+  const std::string his = add("ben", "read", "app");
+  ASSERT_TRUE(ask(follower, logged_in("ben", his)).response.has_describe_stream());
+  cluster.cut_off(follower);
+  EXPECT_TRUE(ask(follower, logged_in("ben", his)).response.has_describe_stream());
+  const Answer unsure = ask(follower, logged_in("eve", "new"));
+  EXPECT_EQ(code_of(unsure), Errc::kUnavailable);
+  EXPECT_THAT(unsure.response.failure().message(), HasSubstr("only holders of the token"));
+  // Whoever shows nothing need not wait.
+  EXPECT_EQ(code_of(ask(follower, {})), Errc::kUnauthenticated);
+}
+
+// Its checkpoint may be older than the first user.
+TEST_F(UserCluster, ANodeThatStartsWithoutUsersDoesNotTakeItselfForOpen) {
+  serve_users();
+  ASSERT_TRUE(cluster.wait([&] { return knows(follower, "ada"); }));
+  cluster.kill(follower);
+  cluster.cut_off(follower);
+  ASSERT_TRUE(cluster.start(follower));
+  ASSERT_FALSE(knows(follower, "ada"));
+  EXPECT_EQ(code_of(ask(follower, {.local = true})), Errc::kUnavailable);
+  EXPECT_EQ(code_of(ask(follower, logged_in("ada", key))), Errc::kUnavailable);
+  // For whoever looks into the trouble.
+  wire::Request status;
+  status.mutable_cluster();
+  EXPECT_TRUE(ask(follower, {.local = true}, status).response.has_cluster());
+  cluster.heal();
+  ASSERT_TRUE(cluster.wait(
+      [&] { return ask(follower, logged_in("ada", key)).response.has_describe_stream(); }));
+  EXPECT_EQ(code_of(ask(follower, {.local = true})), Errc::kUnauthenticated);
+}
+
+TEST_F(UserCluster, TheLastUseOfAKeyIsRecordedOnceAnHourFromAnyNode) {
+  serve_users();
+  std::size_t told = 0;
+  cluster.on_deliver([&told](const net::PeerMessage& message) {
+    told += std::holds_alternative<net::KeyUse>(message.body) ? 1U : 0U;
+    return true;
+  });
+  const auto used = [this](std::size_t node) {
+    return cluster.node(node).host().router().users()->at("ada").keys[0].used;
+  };
+  ASSERT_TRUE(cluster.wait([&] { return knows(follower, "ada"); }));
+  const auto ask_often = [this] {
+    for (int i = 0; i < 10; ++i) {
+      EXPECT_FALSE(ask(follower, logged_in("ada", key)).response.has_failure());
+      cluster.advance(1'000'000);
+    }
+  };
+  ask_often();
+  const TimeUs first = used(follower);
+  EXPECT_GT(first, 0);
+  EXPECT_EQ(first % kKeyUseStepUs, 0);
+  EXPECT_EQ(told, 1U);
+  cluster.advance(kKeyUseStepUs);
+  ask_often();
+  EXPECT_EQ(used(leader), first + kKeyUseStepUs);
+  EXPECT_EQ(told, 2U);
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,482 @@
+// The catalogue of group 0, command by command, and its pairs on disk.
+
+#include "server/state/meta/meta_state.h"
+#include "server/state/meta/cluster_map.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/routing/hash_ring.h"
+#include "net/routing/routing_table.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "raft/membership.h"
+#include "server/access/access_table.h"
+#include "server/base/stream_settings.h"
+#include "server/state/meta/placement.h"
+#include "server/state/meta/stream_config.h"
+#include "storage/node/state_store.h"
+#include "tests/server/entries.h"
+
+namespace lignum::server {
+namespace {
+
+using testing::at;
+using testing::batch_entry;
+using testing::command_entry;
+using testing::damage;
+using testing::Pairs;
+using testing::pairs_of;
+using testing::restore_all;
+
+class MetaStateTest : public ::testing::Test {
+ protected:
+  const MetaOutcome& apply(Payload command) {
+    const auto applied = state.apply(command_entry(at(++last), std::move(command)));
+    EXPECT_TRUE(applied) << applied.error().message();
+    return state.last_outcome();
+  }
+  void init() {
+    ClusterId cluster{};
+    cluster[0] = std::byte{9};
+    const auto& outcome =
+        apply(encode_init_cluster({.cluster = cluster,
+                                   .node = {.node = NodeId(1), .incarnation = NodeIncarnation(2)},
+                                   .data_groups = {GroupId(1), GroupId(2), GroupId(3)}}));
+    EXPECT_TRUE(std::holds_alternative<ClusterInitialised>(outcome));
+  }
+  StreamCreated create(const std::string& name, std::uint32_t shards = 4) {
+    const auto& outcome = apply(encode_create_stream({.name = name, .shards = shards}));
+    const auto* created = std::get_if<StreamCreated>(&outcome);
+    EXPECT_NE(created, nullptr);
+    return created == nullptr ? StreamCreated{} : *created;
+  }
+  Errc refused(Payload command) {
+    const auto& outcome = apply(std::move(command));
+    const auto* error = std::get_if<Error>(&outcome);
+    return error == nullptr ? Errc{} : error->code();
+  }
+  [[nodiscard]] Epoch epoch() const { return state.table()->epoch(); }
+
+  MetaState state;
+  std::uint64_t last = 0;
+};
+
+TEST_F(MetaStateTest, IsEmptyBeforeItsFirstCommand) {
+  EXPECT_TRUE(state.table()->too_old_for(StreamId(kIdsPerStream))) << "others may know it";
+  EXPECT_EQ(state.cluster(), std::nullopt);
+  EXPECT_EQ(epoch(), Epoch(0));
+  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 1})), Errc::kUnavailable);
+}
+
+TEST_F(MetaStateTest, AClusterIsInitialisedOnce) {
+  init();
+  EXPECT_EQ(epoch(), Epoch(1));
+  ClusterId other{};
+  other[0] = std::byte{1};
+  const auto& again =
+      apply(encode_init_cluster({.cluster = other, .node = {}, .data_groups = {GroupId(7)}}));
+  EXPECT_TRUE(std::holds_alternative<ClusterInitialised>(again));
+  EXPECT_EQ(state.cluster()->at(0), std::byte{9});
+  EXPECT_EQ(state.data_groups().size(), 3U);
+  EXPECT_EQ(epoch(), Epoch(1));
+}
+
+TEST_F(MetaStateTest, AStreamGetsTheNextIdAndTheRingsPlaces) {
+  init();
+  const StreamCreated app = create("app", 8);
+  EXPECT_EQ(app.id, StreamId(kIdsPerStream));
+  EXPECT_FALSE(app.existed);
+  EXPECT_EQ(epoch(), Epoch(2));
+  const net::RoutingTable& table = *state.table();
+  const net::StreamRoute* stream = table.find("app");
+  ASSERT_NE(stream, nullptr);
+  EXPECT_EQ(stream->created, static_cast<TimeUs>(last) * 1000);
+  const net::HashRing ring(state.data_groups());
+  for (std::uint32_t shard = 0; shard < 8; ++shard) {
+    EXPECT_EQ(stream->shards.at(shard),
+              ring.group_of({.stream = StreamId(1), .shard = ShardNumber(shard)}));
+  }
+}
+
+TEST_F(MetaStateTest, CreatingTwiceIsTheSameStreamOrAConflict) {
+  init();
+  create("app");
+  const Epoch before = epoch();
+  EXPECT_TRUE(create("app").existed);
+  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 5})), Errc::kAlreadyExists);
+  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 4, .retention_ms = 1})),
+            Errc::kAlreadyExists);
+  EXPECT_EQ(epoch(), before);
+}
+
+TEST_F(MetaStateTest, RetentionOfAStreamCanChange) {
+  init();
+  const StreamId id = create("app").id;
+  const auto before = state.table();
+  const Epoch epoch_before = epoch();
+  const auto& outcome = apply(
+      encode_change_stream({.name = "app", .retention_ms = 5000, .retention_bytes = std::nullopt}));
+  ASSERT_TRUE(std::holds_alternative<StreamChanged>(outcome));
+  apply(
+      encode_change_stream({.name = "app", .retention_ms = std::nullopt, .retention_bytes = 7000}));
+  MetaState other;
+  ASSERT_TRUE(restore_all(other, pairs_of(state)));
+  for (const MetaState* each : {&state, &other}) {
+    EXPECT_EQ(each->table()->find(id)->retention_ms, 5000);
+    EXPECT_EQ(each->table()->find(id)->retention_bytes, 7000);
+  }
+  EXPECT_GT(epoch(), epoch_before);
+  EXPECT_EQ(before->find(id)->retention_ms, -1) << "a table that is in use stays as it is";
+  EXPECT_EQ(refused(encode_change_stream(
+                {.name = "app", .retention_ms = -2, .retention_bytes = std::nullopt})),
+            Errc::kInvalidArgument);
+  EXPECT_EQ(refused(encode_change_stream(
+                {.name = "web", .retention_ms = 1, .retention_bytes = std::nullopt})),
+            Errc::kNotFound);
+}
+
+TEST_F(MetaStateTest, AStreamIdIsNeverUsedAgain) {
+  init();
+  std::set<StreamId> seen;
+  for (int round = 0; round < 5; ++round) {
+    EXPECT_TRUE(seen.insert(create("app").id).second);
+    // Also not over a restart.
+    const Pairs pairs = pairs_of(state);
+    state.reset();
+    ASSERT_TRUE(restore_all(state, pairs));
+    const auto& outcome = apply(encode_delete_stream("app"));
+    EXPECT_TRUE(std::holds_alternative<StreamDeleted>(outcome));
+    EXPECT_EQ(state.table()->find("app"), nullptr);
+  }
+  EXPECT_EQ(refused(encode_delete_stream("app")), Errc::kNotFound);
+}
+
+TEST_F(MetaStateTest, TheEpochRisesWithTheCatalogueAndTheOldTableStays) {
+  init();
+  create("a");
+  const auto before = state.table();
+  EXPECT_EQ(state.table(), before) << "one snapshot while nothing changes";
+  create("b");
+  const auto after = state.table();
+  EXPECT_EQ(after->epoch(), before->epoch().next());
+  EXPECT_EQ(before->find("b"), nullptr);
+  EXPECT_NE(after->find("b"), nullptr);
+  apply(encode_allocate_producers(1000));
+  EXPECT_EQ(state.table(), after);
+}
+
+TEST_F(MetaStateTest, ProducerIdsAreHandedOutOnce) {
+  init();
+  const auto allocate = [this](std::uint32_t count) {
+    const auto& outcome = apply(encode_allocate_producers(count));
+    const auto* block = std::get_if<ProducersAllocated>(&outcome);
+    EXPECT_NE(block, nullptr);
+    return block == nullptr ? ProducerId(0) : block->first;
+  };
+  const auto after = [](std::int64_t producers) {
+    return ProducerId(1 + producers * kIdsPerProducer);
+  };
+  EXPECT_EQ(allocate(1000), after(0));
+  EXPECT_EQ(allocate(7), after(1000));
+  const Pairs pairs = pairs_of(state);
+  state.reset();
+  ASSERT_TRUE(restore_all(state, pairs));
+  EXPECT_EQ(allocate(1000), after(1007));
+  EXPECT_EQ(refused(encode_allocate_producers(0)), Errc::kInvalidArgument);
+  EXPECT_EQ(refused(encode_allocate_producers(2'000'000)), Errc::kInvalidArgument);
+  EXPECT_EQ(allocate(1), after(2007));
+  EXPECT_EQ(state.next_producer(), after(2008));
+}
+
+// Entries that handed out ids may be lost with a quorum; other groups still know the ids.
+TEST_F(MetaStateTest, ARecoveryFromALostQuorumHandsOutOtherIds) {
+  init();
+  const StreamId stream = create("app").id;
+  apply(encode_allocate_producers(10));
+  const ProducerId producer = state.next_producer();
+  raft::Membership membership{.voters = {{.node = NodeId(1), .incarnation = NodeIncarnation(2)}}};
+  const auto recovered = [&](std::uint64_t number) {
+    membership.recovery = number;
+    Entry entry = command_entry(at(++last), raft::encode(membership));
+    entry.header.kind = EntryKind::kMembership;
+    ASSERT_TRUE(state.apply(entry));
+  };
+  recovered(0);
+  EXPECT_EQ(state.next_producer(), producer) << "any other change of members";
+  recovered(1);
+  EXPECT_GT(state.next_producer().value(), producer.value() + 1'000'000 * kIdsPerProducer);
+  const StreamId next = create("later").id;
+  EXPECT_GT(next.value(), stream.value() + 1'000'000 * kIdsPerStream);
+
+  MetaState other;
+  ASSERT_TRUE(restore_all(other, pairs_of(state)));
+  std::swap(state, other);
+  recovered(1);
+  EXPECT_EQ(create("last").id.value(), next.value() + kIdsPerStream) << "once for each recovery";
+  recovered(3);
+  EXPECT_GT(create("third").id.value(), next.value() + (std::uint64_t{2} << 44))
+      << "the second, too";
+}
+
+TEST_F(MetaStateTest, ApplyChecksNamesAndCountsAgain) {
+  init();
+  for (const std::string_view name : {"", ".", "..", "a/b", "a b", "\x1b[31m"}) {
+    EXPECT_EQ(refused(encode_create_stream({.name = std::string(name), .shards = 1})),
+              Errc::kInvalidArgument);
+  }
+  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = 0})), Errc::kInvalidArgument);
+  EXPECT_EQ(refused(encode_create_stream({.name = "app", .shards = kShardsPerStreamMax + 1})),
+            Errc::kInvalidArgument);
+  EXPECT_TRUE(state.table()->streams().empty());
+}
+
+TEST_F(MetaStateTest, WhatIsNoCommandIsDamage) {
+  init();
+  const auto damaged = [this](const Entry& entry) {
+    const auto applied = state.apply(entry);
+    return applied ? Errc{} : applied.error().code();
+  };
+  EXPECT_EQ(damaged(command_entry(at(9), Payload())), Errc::kCorrupt);
+  EXPECT_EQ(damaged(command_entry(at(9), Payload(std::vector<std::byte>(5, std::byte{0xFF})))),
+            Errc::kCorrupt);
+  EXPECT_EQ(damaged(batch_entry(at(9), {.shard = {}, .base = Offset(0)})), Errc::kCorrupt);
+  Entry no_op;
+  no_op.header.kind = EntryKind::kNoOp;
+  EXPECT_EQ(damaged(no_op), Errc{});
+}
+
+std::vector<net::StreamRoute> routes_of(const net::RoutingTable& table) {
+  std::vector<net::StreamRoute> routes;
+  for (const net::StreamRoute* stream : table.streams()) routes.push_back(*stream);
+  return routes;
+}
+
+TEST_F(MetaStateTest, ChangesAndPairsTellTheSameStory) {
+  Pairs kept;
+  Random random(21, "meta");
+  init();
+  for (int round = 0; round < 3000; ++round) {
+    const std::string name = "s" + std::to_string(random.below(12));
+    if (random.chance(1, 10)) {
+      apply(encode_allocate_producers(1 + static_cast<std::uint32_t>(random.below(9))));
+    } else if (random.chance(1, 3)) {
+      apply(encode_delete_stream(name));
+    } else {
+      apply(encode_create_stream(
+          {.name = name, .shards = 1 + static_cast<std::uint32_t>(random.below(3))}));
+    }
+    if (!random.chance(1, 7)) continue;
+    for (const storage::StateWrite& write : state.take_changes()) {
+      if (write.value) {
+        kept[write.key] = *write.value;
+      } else {
+        kept.erase(write.key);
+      }
+    }
+    ASSERT_EQ(kept, pairs_of(state));
+    if (!random.chance(1, 5)) continue;
+    const auto before = state.table();
+    state.reset();
+    ASSERT_TRUE(restore_all(state, kept));
+    EXPECT_EQ(state.table()->epoch(), before->epoch());
+    EXPECT_EQ(routes_of(*state.table()), routes_of(*before));
+    EXPECT_TRUE(std::ranges::all_of(before->streams(), [&](const net::StreamRoute* stream) {
+      return state.table()->find(stream->name)->id == stream->id;
+    }));
+    EXPECT_EQ(state.table()->groups(), before->groups());
+  }
+}
+
+TEST_F(MetaStateTest, APairThatContradictsTheOthersIsDamage) {
+  init();
+  create("a");
+  create("b");
+  const Pairs pairs = pairs_of(state);
+  ASSERT_EQ(pairs.size(), 7U) << "the cluster, four groups, two streams";
+  const auto judge = [](const Pairs& changed) {
+    MetaState other;
+    const auto restored = restore_all(other, changed);
+    return restored ? Errc{} : restored.error().code();
+  };
+  Pairs headless = pairs;
+  headless.erase("c");
+  EXPECT_EQ(judge(headless), Errc::kCorrupt) << "streams nobody created";
+  Pairs twins = pairs;
+  twins.rbegin()->second = std::next(pairs.rbegin())->second;
+  EXPECT_EQ(judge(twins), Errc::kCorrupt) << "one name for two streams";
+  EXPECT_EQ(judge(pairs), Errc{});
+}
+
+TEST_F(MetaStateTest, DamagedPairsAreRefusedOrHarmless) {
+  init();
+  create("alpha");
+  create("beta");
+  const Pairs pairs = pairs_of(state);
+  Random random(22, "damage");
+  int refusals = 0;
+  constexpr int kRounds = 20'000;
+  for (int round = 0; round < kRounds; ++round) {
+    Pairs changed = pairs;
+    auto victim =
+        std::next(changed.begin(), static_cast<std::ptrdiff_t>(random.below(pairs.size())));
+    damage(victim->second, random);
+    MetaState other;
+    const auto restored = restore_all(other, changed);
+    if (!restored) {
+      EXPECT_EQ(restored.error().code(), Errc::kCorrupt);
+      ++refusals;
+      continue;
+    }
+    for (const Payload& command : {encode_create_stream({.name = "gamma", .shards = 2}),
+                                   encode_delete_stream("alpha"), encode_allocate_producers(5)}) {
+      EXPECT_TRUE(other.apply(command_entry(at(50), command)));
+    }
+    EXPECT_NE(other.table(), nullptr);
+    EXPECT_FALSE(pairs_of(other).empty());
+  }
+  EXPECT_GT(refusals, kRounds / 10);
+}
+
+// Every command line would take a dash for a flag, and one stream is internal. What a log
+// holds from before these rules stays: an entry means the same on every replica and at every
+// version.
+TEST(StreamName, OfANewStreamHasNoDashInFrontAndIsNotTheInternalOne) {
+  for (const std::string_view name : {"-", "-x", "--yes", "__consumer_offsets"}) {
+    EXPECT_TRUE(check_stream_name(name)) << name;
+    const auto checked = check_new_stream_name(name);
+    ASSERT_FALSE(checked) << name;
+    EXPECT_EQ(checked.error().code(), Errc::kInvalidArgument);
+  }
+  EXPECT_FALSE(check_new_stream_name("a b"));
+}
+
+TEST_F(MetaStateTest, OnlyCommandsWithTopicSettingsNeedTheirVersion) {
+  const ConfigChanges config = {{"segment.ms", "5"}};
+  EXPECT_EQ(command_version_of(encode_create_stream({.name = "a", .shards = 1})), 0U);
+  EXPECT_EQ(command_version_of(encode_create_stream({.name = "a", .shards = 1, .config = config})),
+            net::kConfigCommandVersion);
+  EXPECT_EQ(command_version_of(encode_change_stream(
+                {.name = "a", .retention_ms = {}, .retention_bytes = {}, .config = config})),
+            net::kConfigCommandVersion);
+}
+
+TEST(StreamName, IsWhatKafkaTakesForATopic) {
+  EXPECT_TRUE(check_stream_name("a"));
+  EXPECT_TRUE(check_stream_name("Web.front-end_2"));
+  EXPECT_TRUE(check_stream_name("..."));
+  EXPECT_TRUE(check_stream_name(std::string(249, 'x')));
+  EXPECT_TRUE(check_new_stream_name("a-"));
+  EXPECT_TRUE(check_new_stream_name("__debezium-heartbeat.shop"));
+  for (const std::string& name :
+       {std::string(), std::string("."), std::string(".."), std::string(250, 'x'),
+        std::string("../etc"), std::string("a\0b", 3), std::string("\xc3\xa9"), std::string("a b"),
+        std::string("\x1b[2J")}) {
+    const auto checked = check_stream_name(name);
+    ASSERT_FALSE(checked);
+    EXPECT_EQ(checked.error().code(), Errc::kInvalidArgument);
+    for (const char character : checked.error().message()) {
+      EXPECT_GE(character, ' ') << "a message a terminal could take for a command";
+    }
+  }
+}
+
+TEST_F(MetaStateTest, NodesJoinAndTheSameIncarnationGetsTheSameIdAgain) {
+  init();
+  const auto join = [this](std::uint64_t incarnation, std::optional<NodeId> replaces = {}) {
+    const auto* added =
+        std::get_if<NodeAdded>(&apply(encode_add_node(NodeIncarnation(incarnation), replaces)));
+    return added == nullptr ? NodeId(0) : added->id;
+  };
+  EXPECT_EQ(join(20), NodeId(2));
+  EXPECT_EQ(join(20), NodeId(2));
+  EXPECT_EQ(join(30), NodeId(3));
+  // It takes the place of a lost one; the id of that one is never given again.
+  EXPECT_EQ(join(40, NodeId(3)), NodeId(4));
+  ASSERT_TRUE(std::holds_alternative<MapChanged>(apply(encode_remove_node(NodeId(4)))));
+  EXPECT_EQ(join(50), NodeId(5));
+
+  apply(encode_set_address({.replica = {.node = NodeId(5), .incarnation = NodeIncarnation(50)},
+                            .address = "host:1",
+                            .start = 3,
+                            .start_mark = 4}));
+  MetaState restored;
+  ASSERT_TRUE(restore_all(restored, pairs_of(state)));
+  const auto table = restored.table();
+  ASSERT_EQ(table->nodes().size(), 3U);
+  EXPECT_EQ(table->nodes()[2],
+            (net::NodeRoute{.replica = {.node = NodeId(5), .incarnation = NodeIncarnation(50)},
+                            .address = "host:1",
+                            .start = 3,
+                            .start_mark = 4}));
+  EXPECT_EQ(pairs_of(restored), pairs_of(state));
+}
+
+TEST_F(MetaStateTest, RotatedTokenStaysRetired) {
+  init();
+  EXPECT_EQ(refused(encode_set_token("")), Errc::kInvalidArgument);
+  EXPECT_EQ(state.token_state("first"), TokenState::kNew);
+  apply(encode_set_token("first"));
+  apply(encode_set_token("second"));
+  apply(encode_set_token("second"));
+  EXPECT_EQ(refused(encode_set_token("first")), Errc::kInvalidArgument);
+  MetaState restored;
+  ASSERT_TRUE(restore_all(restored, pairs_of(state)));
+  EXPECT_EQ(restored.token_state("first"), TokenState::kRetired);
+  EXPECT_EQ(restored.token_state("second"), TokenState::kCurrent);
+}
+
+TEST_F(MetaStateTest, TheOldestMemberSaysWhichCommandsAreUnderstood) {
+  init();
+  apply(encode_add_node(NodeIncarnation(20), std::nullopt));
+  apply(encode_add_node(NodeIncarnation(30), std::nullopt));
+  const auto hear = [this](std::uint32_t node, std::uint64_t incarnation, std::uint32_t version) {
+    apply(encode_set_address(
+        {.replica = {.node = NodeId(node), .incarnation = NodeIncarnation(incarnation)},
+         .address = "host:1",
+         .command_version = version}));
+  };
+  // The highest version that all members understand, which a new one must understand, too.
+  const auto highest = [](const MetaState& of) {
+    const auto& members = of.map().nodes();
+    std::uint32_t version = 0;
+    while (version < 9 && check_understood(members, version + 1)) ++version;
+    EXPECT_TRUE(check_newcomer(members, version));
+    EXPECT_TRUE(version == 0 || !check_newcomer(members, version - 1));
+    return version;
+  };
+  EXPECT_TRUE(check_understood(state.map().nodes(), 9)) << "none has been heard of";
+  EXPECT_FALSE(check_newcomer(state.map().nodes(), net::kCommandVersion - 1));
+  hear(2, 20, 3);
+  EXPECT_EQ(highest(state), 3U);
+  hear(1, 2, 1);
+  EXPECT_EQ(highest(state), 1U);
+  EXPECT_EQ(check_understood(state.map().nodes(), 2).error().message(),
+            "node 1 still runs an older version; upgrade it first");
+  hear(1, 2, 4);
+  MetaState restored;
+  ASSERT_TRUE(restore_all(restored, pairs_of(state)));
+  EXPECT_EQ(highest(restored), 3U);
+}
+
+TEST(CommandVersions, OfUnknownMembersAreNotGuessed) {
+  EXPECT_TRUE(check_understood({}, 0));
+  EXPECT_EQ(check_understood({}, 1).error().code(), Errc::kUnavailable);
+}
+
+}  // namespace
+}  // namespace lignum::server

@@ -1,0 +1,247 @@
+// Users, rules and keys in the state of group 0.
+
+#include "server/state/meta/user_table.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "net/wire/login.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/random.h"
+#include "server/access/access_table.h"
+#include "server/state/meta/meta_state.h"
+#include "storage/node/state_store.h"
+#include "tests/server/entries.h"
+
+namespace lignum::server {
+namespace {
+
+using ::testing::HasSubstr;
+using testing::Pairs;
+using testing::pairs_of;
+using testing::restore_all;
+
+const Rule kAdministrator{.right = Right::kAdmin, .names = {}};
+
+class UserBookTest : public ::testing::Test {
+ protected:
+  // Of a command; empty if it was carried out.
+  struct Refused {
+    Errc code{};
+    std::string message{};
+  };
+  Refused apply(Payload command) {
+    ++last;
+    EXPECT_TRUE(state.apply(testing::command_entry(testing::at(last), std::move(command))));
+    const auto* const error = std::get_if<Error>(&state.last_outcome());
+    if (error == nullptr) return {};
+    return {.code = error->code(), .message = error->message()};
+  }
+  Refused add(const std::string& name, std::vector<Rule> rules = {}) {
+    return apply(encode_add_user({.name = name, .rules = std::move(rules), .keys = {}},
+                                 net::hash_key(name)));
+  }
+  Refused set(const std::string& name, std::vector<Rule> rules) {
+    return apply(encode_set_user({.name = name, .rules = std::move(rules), .keys = {}}));
+  }
+  [[nodiscard]] const User& user(const std::string& name) const {
+    return state.users().table()->at(name);
+  }
+
+  MetaState state;
+  std::uint64_t last = 0;
+};
+
+TEST_F(UserBookTest, UsersAreAddedChangedAndRemoved) {
+  EXPECT_EQ(add("ada", {kAdministrator}).code, Errc{});
+  const auto before = state.users().table();
+  EXPECT_EQ(add("ben", {{.right = Right::kRead, .names = "app-*"}}).code, Errc{});
+  EXPECT_FALSE(before->contains("ben")) << "a table that was handed out never changes";
+  EXPECT_TRUE(user("ben").may(Right::kRead, "app-1"));
+  EXPECT_NE(find_user(*state.users().table(), {.user = "ben", .key = net::hash_key("ben")}),
+            nullptr);
+  EXPECT_EQ(add("ben").code, Errc::kAlreadyExists);
+
+  EXPECT_EQ(set("ben", {{.right = Right::kWrite, .names = "web"}}).code, Errc{});
+  EXPECT_FALSE(user("ben").may(Right::kRead, "app-1"));
+  EXPECT_TRUE(user("ben").may(Right::kWrite, "web"));
+  EXPECT_EQ(user("ben").keys.size(), 1U) << "keys stay";
+
+  EXPECT_EQ(apply(encode_remove_user("ben")).code, Errc{});
+  EXPECT_EQ(apply(encode_remove_user("ben")).code, Errc::kNotFound);
+  EXPECT_EQ(set("ben", {}).code, Errc::kNotFound);
+  EXPECT_EQ(state.users().table()->size(), 1U);
+}
+
+TEST_F(UserBookTest, KeysHaveNumbersThatAreNotUsedAgain) {
+  add("ada", {kAdministrator});
+  EXPECT_EQ(apply(encode_add_key("ada", net::hash_key("two"))).code, Errc{});
+  EXPECT_EQ(apply(encode_remove_key("ada", 2)).code, Errc{});
+  EXPECT_EQ(apply(encode_remove_key("ada", 2)).code, Errc::kNotFound);
+  for (std::size_t i = 1; i < kKeysPerUserMax; ++i) {
+    EXPECT_EQ(apply(encode_add_key("ada", net::hash_key("more"))).code, Errc{});
+  }
+  EXPECT_EQ(user("ada").keys[1].number, 3U);
+  EXPECT_EQ(apply(encode_add_key("ada", net::hash_key("one more"))).code, Errc::kOverloaded);
+  EXPECT_EQ(apply(encode_add_key("eve", net::hash_key("x"))).code, Errc::kNotFound);
+}
+
+TEST_F(UserBookTest, TheLastUseOfAKeyIsKnownToTheHour) {
+  add("ada", {kAdministrator});
+  EXPECT_EQ(user("ada").keys[0].used, 0);
+  last = 2 * kKeyUseStepUs / 1000 + 77;
+  EXPECT_EQ(apply(encode_note_key_use("ada", 1)).code, Errc{});
+  EXPECT_EQ(user("ada").keys[0].used, 2 * kKeyUseStepUs);
+  // The key or the user may have been removed in the meantime.
+  EXPECT_EQ(apply(encode_note_key_use("ada", 9)).code, Errc{});
+  EXPECT_EQ(apply(encode_note_key_use("eve", 1)).code, Errc::kNotFound);
+}
+
+TEST_F(UserBookTest, ThereIsAlwaysAnAdministratorWhoCanLogIn) {
+  EXPECT_THAT(add("ben").message, HasSubstr("users add ben --admin"));
+  EXPECT_TRUE(state.users().table()->empty());
+  add("ada", {kAdministrator});
+  add("ben");
+  for (const Payload& command : {encode_remove_user("ada"), encode_remove_key("ada", 1),
+                                 encode_set_user({.name = "ada", .rules = {}, .keys = {}})}) {
+    const Refused refused = apply(command);
+    EXPECT_EQ(refused.code, Errc::kInvalidArgument);
+    EXPECT_THAT(refused.message, HasSubstr("only administrator"));
+  }
+  EXPECT_EQ(apply(encode_remove_key("ben", 1)).code, Errc{});
+  EXPECT_EQ(set("ben", {kAdministrator}).code, Errc{});
+  EXPECT_EQ(apply(encode_remove_user("ada")).code, Errc::kInvalidArgument) << "ben has no key";
+  apply(encode_add_key("ben", net::hash_key("x")));
+  EXPECT_EQ(apply(encode_remove_user("ada")).code, Errc{});
+}
+
+TEST_F(UserBookTest, RulesThatMeanNothingAreRefused) {
+  const auto refusal = [](Right right, std::string names) {
+    const auto checked = check_user(
+        {.name = "ada", .rules = {{.right = right, .names = std::move(names)}}, .keys = {}});
+    return checked ? "" : checked.error().message();
+  };
+  for (const char* good : {"app", "app-*", "*", ".*", "_*", "a.b_c-d"}) {
+    EXPECT_EQ(refusal(Right::kRead, good), "") << good;
+  }
+  EXPECT_THAT(refusal(Right::kRead, ""), HasSubstr("must not be empty"));
+  EXPECT_THAT(refusal(Right::kWrite, "a*b"), HasSubstr("last character"));
+  EXPECT_THAT(refusal(Right::kWrite, "a**"), HasSubstr("last character"));
+  EXPECT_THAT(refusal(Right::kManage, "__consumer_offsets"), HasSubstr("internal"));
+  EXPECT_THAT(refusal(Right::kRead, "a b"), HasSubstr("0x20"));
+  EXPECT_THAT(refusal(Right::kGroup, std::string(300, 'g')), HasSubstr("consumer group name"));
+  EXPECT_THAT(refusal(Right::kAdmin, "app"), HasSubstr("takes no name"));
+  for (const Right right : {Right::kNothing, Right::kLogin, Right::kAnyRight, Right::kChangeUsers,
+                            Right::kToken, static_cast<Right>(200)}) {
+    EXPECT_THAT(refusal(right, "app"), HasSubstr("a right is read"));
+  }
+  for (const char* bad : {"", "__node", "-x", "a:b", "a@b", ".."}) {
+    EXPECT_FALSE(check_user({.name = bad, .rules = {}, .keys = {}})) << bad;
+  }
+}
+
+TEST_F(UserBookTest, UsersAndTheirRulesAreLimited) {
+  std::vector<Rule> rules;
+  for (int i = 0; i < 20; ++i) {
+    rules.push_back({.right = Right::kRead, .names = std::string(200, 'a') + std::to_string(i)});
+  }
+  EXPECT_THAT(add("ada", rules).message, HasSubstr("at most 4096"));
+  add("ada", {kAdministrator});
+  for (std::size_t i = 1; i < kUsersMax; ++i) {
+    ASSERT_EQ(add("u" + std::to_string(i)).code, Errc{});
+  }
+  EXPECT_EQ(add("more").code, Errc::kOverloaded);
+}
+
+TEST_F(UserBookTest, AUserCreatesAtMostItsMaxShards) {
+  apply(encode_init_cluster({.node = {.node = NodeId(1)}, .data_groups = {GroupId(1)}}));
+  add("ada", {kAdministrator});
+  add("ben");
+  const auto create = [this](const std::string& name, std::uint32_t shards, const char* user) {
+    return apply(encode_create_stream({.name = name, .shards = shards, .creator = user})).message;
+  };
+  for (int i = 0; i < 11; ++i) {
+    EXPECT_EQ(create("a" + std::to_string(i), 1000, "ada"), "");
+    EXPECT_EQ(create("n" + std::to_string(i), 1000, ""), "");
+    EXPECT_EQ(create("b" + std::to_string(i), 1000, "ben").empty(), i < 10);
+  }
+  const Pairs pairs = pairs_of(state);
+  state.reset();
+  ASSERT_TRUE(restore_all(state, pairs));
+  EXPECT_TRUE(create("more", 1, "ben").contains("10000 of at most 10000 shards"));
+  EXPECT_EQ(create("b0", 1000, "ben"), "") << "it exists";
+  apply(encode_delete_stream("b0"));
+  EXPECT_EQ(create("more", 1000, "ben"), "");
+  apply(encode_set_user({.name = "ben", .rules = {}, .keys = {}, .max_shards = 10'001}));
+  EXPECT_NE(create("two", 2, "ben"), "");
+  EXPECT_EQ(create("one", 1, "ben"), "");
+}
+
+TEST_F(UserBookTest, PairsBringEverythingBack) {
+  add("ada", {kAdministrator});
+  apply(encode_add_user({.name = "ben",
+                         .rules = {{.right = Right::kGroup, .names = "g-*"}},
+                         .keys = {},
+                         .write_rate = 5,
+                         .read_rate = 6,
+                         .search_cpu = 50,
+                         .max_shards = 0},
+                        net::hash_key("ben")));
+  apply(encode_add_key("ben", net::hash_key("two")));
+  apply(encode_remove_key("ben", 1));
+  add("eve");
+  Pairs checkpoint = pairs_of(MetaState());
+  const auto keep = [&] {
+    for (const storage::StateWrite& write : state.take_changes()) {
+      if (write.value) checkpoint[write.key] = *write.value;
+      if (!write.value) checkpoint.erase(write.key);
+    }
+  };
+  keep();
+  apply(encode_remove_user("eve"));
+  apply(encode_note_key_use("ben", 2));
+  keep();
+  EXPECT_EQ(checkpoint, pairs_of(state));
+  MetaState other;
+  ASSERT_TRUE(restore_all(other, checkpoint));
+  EXPECT_EQ(*other.users().table(), *state.users().table());
+  other.reset();
+  EXPECT_TRUE(other.users().table()->empty());
+}
+
+TEST_F(UserBookTest, DamagedPairsAreRefusedOrKeepTheLimits) {
+  add("ada", {kAdministrator, {.right = Right::kRead, .names = "app-*"}});
+  apply(encode_add_key("ada", net::hash_key("two")));
+  const Pairs pairs = pairs_of(state);
+  Random random(30, "damage");
+  int refusals = 0;
+  constexpr int kRounds = 20'000;
+  for (int round = 0; round < kRounds; ++round) {
+    Pairs changed = pairs;
+    testing::damage(changed.at("uada"), random);
+    MetaState other;
+    if (!restore_all(other, changed)) {
+      ++refusals;
+      continue;
+    }
+    for (const auto& [name, user] : *other.users().table()) {
+      ASSERT_TRUE(check_user(user));
+      ASSERT_EQ(name, "ada");
+    }
+    ASSERT_TRUE(other.apply(
+        testing::command_entry(testing::at(9), encode_add_key("ada", net::hash_key("more")))));
+  }
+  EXPECT_GT(refusals, kRounds / 10);
+}
+
+}  // namespace
+}  // namespace lignum::server

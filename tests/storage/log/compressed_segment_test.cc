@@ -1,0 +1,346 @@
+// Packed segments: the same bytes whatever happens, or damage that is reported.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "raft/base/error.h"
+#include "raft/base/random.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/io/file.h"
+#include "storage/log/compressed_file.h"
+#include "storage/log/corruption_map.h"
+#include "storage/log/log.h"
+#include "storage/log/log_position.h"
+#include "storage/log/manifest.h"
+#include "storage/log/staged_log.h"  // IWYU pragma: keep
+#include "storage/search/search_index_writer.h"
+#include "storage/verify/verify.h"
+#include "storage/verify/verify_report.h"
+#include "tests/storage/crash_images.h"
+#include "tests/storage/log_fixture.h"
+#include "tests/storage/verify/verify_fixture.h"
+#include "tests/support/stress.h"
+
+namespace lignum::storage {
+namespace {
+
+using jepsen::DiskOp;
+using jepsen::SimDisk;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+const std::string kFirst = segment_file_name(SegmentId(1));
+
+void enable_idle_jobs(LogWorld& world) {
+  world.options.before_packing = [] { return Result<void>(); };
+  world.options.describe = [](const Entry& /*batch*/, FinderWriter& /*writer*/) { return false; };
+}
+
+Result<void> finish(Log& log, IdleJob& job, Result<void> outcome) {
+  if (outcome) outcome = job.publish();
+  static_cast<void>(log.complete_idle(job, outcome));
+  return outcome;
+}
+
+// Ends at the first failure.
+Result<void> run_idle_jobs(Log& log) {
+  while (const auto job = log.take_idle(log.durable())) TRY(finish(log, *job, job->run()));
+  return {};
+}
+
+// Returns the bytes of the segment, and whether they were packed.
+std::pair<std::vector<std::byte>, bool> segment_on(SimDisk& disk, const std::string& name) {
+  const auto file = open_segment(*disk.root(), name);
+  if (!file) return {};
+  std::vector<std::byte> bytes(*(*file)->size());
+  EXPECT_EQ((*file)->read_at(0, bytes), bytes.size());
+  return {bytes, as_packed(**file) != nullptr};
+}
+
+std::vector<std::string> files_ending(const SimDisk& disk, std::string_view suffix) {
+  std::vector<std::string> names;
+  for (const SimDisk::FileInfo& file : disk.files()) {
+    if (file.path.ends_with(suffix)) names.push_back(file.path);
+  }
+  return names;
+}
+
+// A log with one sealed segment that is worth packing.
+struct Sealed {
+  explicit Sealed(std::uint64_t byte_values = 4, std::size_t segment_bytes = 128 << 10,
+                  std::uint64_t payload_max = 3000) {
+    enable_idle_jobs(world);
+    world.byte_values = byte_values;
+    world.options.segment_bytes_min = world.options.segment_bytes_max = segment_bytes;
+    EXPECT_TRUE(world.create() && world.open());
+    for (int i = 1; world.log().usage().segments < 2; ++i) {
+      if (!world.append(world.random().below(payload_max)) || i % 8 == 0)
+        EXPECT_TRUE(world.flush());
+    }
+    EXPECT_TRUE(world.flush());
+    plain = disk.contents(kFirst);
+  }
+  // The log that `other` holds: empty if it has all entries, or what is wrong.
+  [[nodiscard]] std::string difference_on(SimDisk& other) const {
+    LogWorld after(other.root(), 1);
+    after.options = world.options;
+    const auto opened = after.open();
+    return opened ? difference(after.log(), world.model) : opened.error().describe();
+  }
+
+  SimDisk disk;
+  LogWorld world{disk.root(), 1};
+  std::vector<std::byte> plain;
+};
+
+TEST(Packing, APackedSegmentHasTheSameBytesAtTheSamePositions) {
+  // Several windows, with many small batches of three shards in each.
+  Sealed log(4, (9 << 19) + 4096, 900);
+  const Log::Usage before = log.world.log().usage();
+  EXPECT_EQ(before.waiting_segments, 1U);
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  EXPECT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
+  const auto file = open_segment(*log.disk.root(), kFirst);
+  Random random(2);
+  for (int i = 0; i < 300; ++i) {
+    const std::size_t at = random.below(log.plain.size());
+    std::vector<std::byte> some(random.below(i % 10 == 0 ? 1'500'000 : 3000));
+    some.resize(*(*file)->read_at(at, some));
+    ASSERT_TRUE(std::ranges::equal(some, std::span(log.plain).subspan(at, some.size()))) << at;
+  }
+  EXPECT_EQ(difference(log.world.log(), log.world.model), "");
+  // Retention must not depend on which replica has packed.
+  const Log::Usage after = log.world.log().usage();
+  EXPECT_EQ(after.bytes, before.bytes);
+  EXPECT_EQ(after.live_bytes, before.live_bytes);
+  EXPECT_EQ(after.disk_bytes, before.disk_bytes - log.plain.size() +
+                                  log.disk.contents(kFirst).size() + after.finder_bytes);
+  ASSERT_TRUE(log.world.open());
+  EXPECT_EQ(log.world.log().usage().disk_bytes, after.disk_bytes);
+  EXPECT_EQ(log.world.log().take_idle(log.world.log().durable()), nullptr);
+}
+
+TEST(Packing, WhatHardlyShrinksStaysAsItIs) {
+  Sealed log(256, 1 << 20, 30'000);
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  EXPECT_EQ(log.disk.contents(kFirst), log.plain);
+  EXPECT_EQ(log.world.log().usage().waiting_segments, 0U);
+}
+
+TEST(Packing, EntriesThatMayStillBeTruncatedWait) {
+  Sealed log;
+  EXPECT_EQ(log.world.log().take_idle(Index(3)), nullptr);
+}
+
+TEST(Packing, NothingIsPackedBeforeTheFormatIsRaised) {
+  Sealed log;
+  log.world.options.before_packing = []() -> Result<void> { return fail(Errc::kNoSpace, "full"); };
+  ASSERT_TRUE(log.world.open());
+  EXPECT_FALSE(run_idle_jobs(log.world.log()));
+  EXPECT_EQ(log.disk.contents(kFirst), log.plain);
+  EXPECT_THAT(files_ending(log.disk, kUnfinishedSuffix), IsEmpty());
+}
+
+TEST(Packing, LeavesTheLastRoomToAppendsAndComesAgain) {
+  Sealed log;
+  log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min + (1 << 20));
+  EXPECT_EQ(run_idle_jobs(log.world.log()).error().code(), Errc::kNoSpace);
+  log.disk.set_capacity(std::uint64_t{1} << 40);
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  EXPECT_TRUE(segment_on(log.disk, kFirst).second);
+}
+
+TEST(Packing, DamageIsNotPacked) {
+  Sealed log;
+  log.world.options.describe = nullptr;
+  ASSERT_TRUE(log.world.open());
+  log.disk.flip(kFirst, 20'000, 1);
+  EXPECT_EQ(run_idle_jobs(log.world.log()).error().code(), Errc::kCorrupt);
+  EXPECT_FALSE(segment_on(log.disk, kFirst).second);
+  EXPECT_EQ(log.world.log().take_idle(log.world.log().durable()), nullptr);
+}
+
+TEST(Packing, APowerFailureAtAnyCallLosesNothing) {
+  std::map<bool, int> packed;
+  for (std::uint64_t call = 1;; ++call) {
+    Sealed log;
+    const std::uint64_t before = log.disk.operations();
+    log.disk.crash_at(before + call);
+    const bool done = run_idle_jobs(log.world.log()).has_value();
+    for_each_crash_image(log.disk, [&](const std::unique_ptr<SimDisk>& after) {
+      const auto [bytes, is_packed] = segment_on(*after, kFirst);
+      ++packed[is_packed];
+      EXPECT_EQ(bytes, log.plain) << "call " << call;
+      EXPECT_EQ(log.difference_on(*after), "") << "call " << call;
+      EXPECT_THAT(files_ending(*after, kUnfinishedSuffix), IsEmpty());
+    });
+    if (done || HasFailure()) break;
+  }
+  EXPECT_GT(packed[true], 0);
+  EXPECT_GT(packed[false], 0);
+}
+
+TEST(Packing, AnErrorAtAnyCallLeavesTheSegmentAndNothingElse) {
+  for (const DiskOp op : {DiskOp::kAnyChange, DiskOp::kRead, DiskOp::kOpen}) {
+    for (std::uint64_t nth = 1;; ++nth) {
+      Sealed log;
+      log.disk.fail({.op = op, .nth = nth});
+      static_cast<void>(run_idle_jobs(log.world.log()));
+      if (log.disk.faults_struck() == 0) break;
+      ASSERT_EQ(segment_on(log.disk, kFirst).first, log.plain) << nth;
+      ASSERT_THAT(files_ending(log.disk, kUnfinishedSuffix), IsEmpty()) << nth;
+    }
+  }
+}
+
+TEST(Packing, ACopyThatCannotBeReadBackDoesNotReplaceTheSegment) {
+  Sealed log;
+  log.disk.fail({.op = DiskOp::kRead,
+                 .span = jepsen::FaultSpan::kUntilCleared,
+                 .path_part = std::string(kUnfinishedSuffix),
+                 .byte = kBlockBytes + 100});
+  EXPECT_FALSE(run_idle_jobs(log.world.log()));
+  EXPECT_EQ(log.disk.contents(kFirst), log.plain);
+}
+
+TEST(Packing, EveryFlippedByteIsFoundAndChangesNoRecordUnnoticed) {
+  Sealed log(1, 128 << 10, 6000);
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  const std::size_t size = log.disk.contents(kFirst).size();
+  const std::size_t stride = full_proof() ? 1 : kSanitized ? 61 : 7;
+  std::map<bool, int> harmless;
+  for (std::size_t byte = 0; byte < size; byte += stride) {
+    const auto disk = log.disk.clone();
+    disk->flip(kFirst, byte, 0x10);
+    const auto file = open_segment(*disk->root(), kFirst);
+    ASSERT_NE(as_packed(**file), nullptr) << byte;
+    const auto found = as_packed(**file)->check();
+    ASSERT_EQ(found->size(), 1U) << byte;
+    ASSERT_LT(byte - found->front().position, found->front().bytes);
+    const bool same = segment_on(*disk, kFirst).first == log.plain;
+    ++harmless[same];
+    const auto survey = LogSurvey::make(*disk->root(), log.world.options, {});
+    ASSERT_EQ(survey->sound(), same) << byte;
+    const std::string wrong = log.difference_on(*disk);
+    ASSERT_TRUE(same ? wrong.empty() : wrong.contains("checksum")) << byte << ": " << wrong;
+  }
+  EXPECT_GT(harmless[true], 0);
+  EXPECT_GT(harmless[false], 0);
+}
+
+TEST(Packing, OneUnreadableCopyOfTheTableDoesNoHarm) {
+  Sealed log;
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  log.disk.fail({.op = DiskOp::kRead,
+                 .span = jepsen::FaultSpan::kUntilCleared,
+                 .path_part = kFirst,
+                 .byte = 2});
+  EXPECT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
+}
+
+// Whether its job has only been taken, has run, or has published its file.
+TEST(Packing, NothingStaysOfASegmentThatGoesWhileAJobWorksOnIt) {
+  for (int round = 0; round < 12; ++round) {
+    SCOPED_TRACE(round);
+    Sealed sealed;
+    Log& log = sealed.world.log();
+    auto job = log.take_idle(log.durable());
+    if (round % 2 == 1) {
+      ASSERT_TRUE(finish(log, *job, job->run()));
+      job = log.take_idle(log.durable());
+    }
+    const auto remove_segment = [&](int step) {
+      if (step != round / 2 % 3) return;
+      if (round < 6) {
+        for (const auto& [shard, end] : sealed.world.model.next) {
+          log.set_shard_start(shard, end, Index(0));
+        }
+        auto clean = log.take_clean(log.durable());
+        ASSERT_TRUE(clean->run());
+        return log.complete_clean(std::move(clean), true);
+      }
+      // A snapshot replaces all of the log.
+      auto stage = log.begin_stage({});
+      log.extend(*stage);
+      const KeptItem hole{.skip_to = LogMark{.id = {.term = Term(2), .index = Index(900)},
+                                             .chain = {},
+                                             .append_time = 1'000'000},
+                          .entry = {}};
+      ASSERT_TRUE(stage->add({&hole, 1}) && stage->finish());
+      auto restore = log.take_restore(std::move(stage));
+      ASSERT_TRUE(restore->run());
+      log.complete_restore(std::move(restore));
+    };
+    remove_segment(0);
+    Result<void> outcome = job->run();
+    remove_segment(1);
+    if (outcome) outcome = job->publish();
+    remove_segment(2);
+    EXPECT_TRUE(log.complete_idle(*job, outcome));
+    for (const auto& file : sealed.disk.files())
+      EXPECT_FALSE(file.path.starts_with(kFirst.substr(0, 16))) << file.path;
+  }
+}
+
+TEST(Packing, AStartRemovesFindersWithoutASegment) {
+  Sealed log;
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  log.disk.put(finder_file_name(SegmentId(77)), log.plain);
+  ASSERT_TRUE(log.world.open());
+  EXPECT_THAT(files_ending(log.disk, kFinderSuffix), ElementsAre(finder_file_name(SegmentId(1))));
+}
+
+TEST(Packing, TheCleanerCopiesFromAPackedSegment) {
+  Sealed log;
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  for (int i = 0; i < 10 && !segment_on(log.disk, kFirst).first.empty(); ++i) {
+    ASSERT_TRUE(log.world.trim_and_clean());
+  }
+  EXPECT_THAT(files_ending(log.disk, kFinderSuffix), IsEmpty());
+  ASSERT_TRUE(run_idle_jobs(log.world.log()));
+  EXPECT_EQ(difference(log.world.log(), log.world.model), "");
+}
+
+TEST(Packing, VerifyLooksIntoPackedSegments) {
+  ScrubWorld world;
+  enable_idle_jobs(world.log());
+  world.log().byte_values = 4;
+  ASSERT_TRUE(world.log().open());
+  world.fill();
+  const auto scrub = [&world](Seen& seen) {
+    ScrubOptions options;
+    ignore_database(options);
+    return *scrub_directory(*world.disk().root(), options, seen);
+  };
+  Seen before;
+  const std::uint64_t records = scrub(before).records;
+  ASSERT_TRUE(run_idle_jobs(world.log().log()));
+  Seen packed;
+  const ScrubTotals totals = scrub(packed);
+  EXPECT_EQ(packed.findings.size(), before.findings.size());
+  EXPECT_EQ(totals.records, records);
+  EXPECT_GT(totals.bytes_of(ByteUse::kFinder), 0U);
+  const std::string path = std::string(kWorldLog) + "/" + kFirst;
+  EXPECT_EQ(packed.use_of(path, 5000), ByteUse::kPacked);
+  world.disk().flip(path, 5000, 1);
+  Seen damaged;
+  EXPECT_LT(scrub(damaged).records, records);
+  EXPECT_EQ(damaged.use_of(path, 5000), ByteUse::kDamaged);
+  EXPECT_NE(damaged.naming(path, 5000), nullptr);
+}
+
+}  // namespace
+}  // namespace lignum::storage

@@ -1,0 +1,84 @@
+// How many files a log holds open, and what becomes of reads when none can be opened.
+
+#include <gtest/gtest.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <string>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/log/log.h"
+#include "tests/storage/log_fixture.h"
+#include "tests/support/errc_of.h"
+
+namespace lignum::storage {
+namespace {
+
+// The active segment (read and written), the next one, and the next list of segments.
+constexpr std::size_t kFilesMax = 5;
+
+class LogFiles : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    ASSERT_TRUE(world_.create());
+    ASSERT_TRUE(world_.open());
+  }
+  void fill(std::uint64_t segments) {
+    while (world_.log().usage().segments < segments) {
+      ASSERT_TRUE(world_.append_to(shard_key(0), 30'000));
+      ASSERT_TRUE(world_.flush());
+    }
+  }
+  [[nodiscard]] std::unique_ptr<ReadPlan> read_all() {
+    return world_.log().read(world_.log().first_index(), world_.log().last().index, SIZE_MAX);
+  }
+
+  jepsen::SimDisk disk_;
+  LogWorld world_{disk_.root(), 1};
+};
+
+TEST_F(LogFiles, AreFewHoweverLongTheLogIs) {
+  ASSERT_NO_FATAL_FAILURE(fill(100));
+  EXPECT_LE(disk_.open_files(), kFilesMax);
+  EXPECT_EQ(difference(world_.log(), world_.model), "");
+  EXPECT_LE(disk_.open_files(), kFilesMax);
+  ASSERT_TRUE(world_.open());
+  EXPECT_LE(disk_.open_files(), kFilesMax);
+  EXPECT_EQ(difference(world_.log(), world_.model), "");
+}
+
+TEST_F(LogFiles, AReaderKeepsWhatIsCleanedAway) {
+  ASSERT_NO_FATAL_FAILURE(fill(4));
+  const Index last = world_.log().last().index;
+  const auto plan = read_all();
+  world_.log().set_shard_start(shard_key(0), Offset(std::numeric_limits<std::uint64_t>::max()),
+                               Index(0));
+  auto job = world_.log().take_clean(last);
+  ASSERT_NE(job, nullptr);
+  ASSERT_TRUE(job->run());
+  world_.log().complete_clean(std::move(job), true);
+  ASSERT_EQ(world_.log().usage().segments, 1U);
+  const auto entries = plan->run();
+  ASSERT_TRUE(entries) << entries.error().describe();
+  EXPECT_EQ(entries->back().header.index, last);
+}
+
+TEST_F(LogFiles, WithoutDescriptorsReadsFailForAMoment) {
+  ASSERT_NO_FATAL_FAILURE(fill(4));
+  disk_.set_files_max(disk_.open_files());
+  EXPECT_EQ(errc_of(read_all()->run()), Errc::kTooManyFiles);
+  const auto plan =
+      world_.log().read_shard(shard_key(0), {.from = Offset(0), .below = Offset(UINT64_MAX)});
+  EXPECT_EQ(errc_of(plan->run()), Errc::kTooManyFiles);
+  // Nothing says that these offsets could be passed over.
+  ASSERT_TRUE(plan->trouble().has_value());
+  EXPECT_FALSE(plan->trouble()->offsets.has_value());
+  disk_.set_files_max(1000);
+  EXPECT_EQ(difference(world_.log(), world_.model), "");
+}
+
+}  // namespace
+}  // namespace lignum::storage

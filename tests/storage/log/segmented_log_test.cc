@@ -1,0 +1,447 @@
+// What a SegmentedLog does between crashes: rolls, reads, frees and rewrites.
+
+#include "storage/log/segmented_log.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "jepsen/sim/env/sim_disk.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "raft/entry.h"
+#include "storage/io/file.h"
+#include "storage/log/frame_codec.h"
+#include "storage/log/log.h"
+#include "storage/log/manifest.h"
+#include "tests/storage/log_fixture.h"
+
+namespace lignum::storage {
+namespace {
+
+using jepsen::SimDisk;
+using jepsen::Survival;
+
+constexpr Offset kEverything{UINT64_MAX};
+
+class Segmented : public ::testing::Test {
+ protected:
+  void SetUp() override { ASSERT_TRUE(world_.create() && world_.open()); }
+
+  void flush() { ASSERT_TRUE(world_.flush().has_value()); }
+  // Appends batches of `shard`, each flushed, until the log has rolled.
+  void fill_segment(ShardKey shard) {
+    const std::uint64_t before = world_.log().usage().segments;
+    while (world_.log().usage().segments == before) {
+      ASSERT_TRUE(world_.append_to(shard, 5000));
+      flush();
+    }
+  }
+  void trim(ShardKey shard, Offset start) {
+    world_.model.starts[shard] = start;
+    world_.log().set_shard_start(shard, start, Index(0));
+  }
+  bool clean() {
+    auto job = world_.log().take_clean(world_.log().durable());
+    if (job == nullptr) return false;
+    const bool ok = job->run().has_value();
+    world_.log().complete_clean(std::move(job), ok);
+    return ok;
+  }
+  // Refused as damage that names `file`; the disk is as it was.
+  void expect_refused(const std::string& file) {
+    const auto before = disk_.contents(file);
+    const std::uint64_t calls = disk_.operations();
+    const auto opened = world_.open();
+    ASSERT_FALSE(opened.has_value());
+    EXPECT_EQ(opened.error().code(), Errc::kCorrupt);
+    EXPECT_THAT(opened.error().message(), ::testing::HasSubstr(file));
+    EXPECT_EQ(disk_.operations(), calls);
+    EXPECT_EQ(disk_.contents(file), before);
+  }
+  void expect_true(const Skip& skip) {
+    const EntryHeader& last = world_.model.entries.at(skip.last.index).header;
+    EXPECT_EQ(skip.last, last.id());
+    EXPECT_EQ(skip.append_time, last.append_time);
+    EXPECT_EQ(skip.chain_after, chain_after(last));
+    EXPECT_EQ(skip.chain_before, world_.model.entries.at(skip.first).header.previous_chain);
+  }
+  // Empty when a power cut now loses nothing that was acknowledged.
+  std::string after_power_cut() {
+    auto after = disk_.crash(1, {.data = Survival::kNone, .names = Survival::kNone});
+    LogWorld next(after->root(), 1);
+    next.model.starts = world_.model.starts;
+    if (auto opened = next.open(); !opened) return opened.error().describe();
+    return difference(next.log(), world_.model);
+  }
+
+  SimDisk disk_;
+  LogWorld world_{disk_.root(), 3};
+};
+
+TEST_F(Segmented, ASegmentWhoseSealIsNotOnTheDiskIsNotCleaned) {
+  const std::uint64_t before = world_.log().usage().segments;
+  Index flushed;
+  while (true) {
+    ASSERT_TRUE(world_.append_to(shard_key(0), 5000));
+    if (world_.log().usage().segments > before) break;
+    flush();
+    flushed = world_.log().durable();
+  }
+  // The roll is staged; everything in the old segment is flushed, and now it is trimmed.
+  ASSERT_EQ(world_.log().durable(), flushed);
+  trim(shard_key(0), kEverything);
+  EXPECT_EQ(world_.log().take_clean(flushed), nullptr);
+  EXPECT_EQ(after_power_cut(), "");
+  flush();
+  EXPECT_TRUE(clean());
+  EXPECT_EQ(after_power_cut(), "");
+}
+
+TEST_F(Segmented, TheEntryBeforeAGapKeepsItsOwnTerm) {
+  fill_segment(shard_key(0));
+  world_.set_term(2);
+  fill_segment(shard_key(1));
+  world_.set_term(3);
+  ASSERT_TRUE(world_.append_to(shard_key(0), 100));
+  flush();
+  const Index before = Index(world_.log().active_first_index().value() - 1);
+  const LogId id = {.term = world_.model.entries.at(before).header.term, .index = before};
+  ASSERT_EQ(id.term, Term(2));
+  ASSERT_EQ(world_.log().id_at(before), id);
+  // The middle segment goes, the one before it stays.
+  trim(shard_key(1), kEverything);
+  ASSERT_TRUE(clean());
+  EXPECT_EQ(world_.log().first_index(), before.next());
+  EXPECT_EQ(world_.log().id_at(before), id);
+  EXPECT_EQ(world_.log().id_at(Index(before.value() - 1)), std::nullopt);
+}
+
+TEST_F(Segmented, ADroppedShardIsForgottenWithItsLastEntry) {
+  fill_segment(shard_key(0));
+  trim(shard_key(0), kEverything);
+  ASSERT_TRUE(clean());
+  EXPECT_EQ(world_.log().starts_known(), 2U) << "the active segment holds an entry of it";
+  fill_segment(shard_key(1));
+  trim(shard_key(1), kEverything);
+  ASSERT_TRUE(clean());
+  EXPECT_EQ(world_.log().starts_known(), 2U) << "of the second one alone";
+  // Told again.
+  world_.log().set_shard_start(shard_key(0), kEverything, Index(0));
+  EXPECT_EQ(difference(world_.log(), world_.model), "");
+  EXPECT_EQ(after_power_cut(), "");
+}
+
+TEST_F(Segmented, TrimmedEntriesOfTheActiveSegmentAreNotLive) {
+  ASSERT_TRUE(world_.append_to(shard_key(0), 5000));
+  const std::uint64_t one = world_.log().usage().live_bytes;
+  ASSERT_TRUE(world_.append_to(shard_key(0), 5000));
+  const Offset end = world_.model.next.at(shard_key(0));
+  flush();
+  EXPECT_EQ(world_.log().usage().live_bytes, 2 * one);
+  // One record of the second batch is kept, and with it the whole batch.
+  trim(shard_key(0), Offset(end.value() - 1));
+  EXPECT_EQ(world_.log().usage().live_bytes, one);
+  trim(shard_key(0), end);
+  EXPECT_EQ(world_.log().usage().live_bytes, 0U);
+}
+
+// The skip frames of every segment on `disk`.
+std::vector<Skip> skips_on(const SimDisk& disk) {
+  std::vector<Skip> skips;
+  for (const SimDisk::FileInfo& file : disk.files()) {
+    if (!file.path.ends_with(".seg")) continue;
+    const std::vector<std::byte> bytes = disk.contents(file.path);
+    const SegmentId id(std::stoull(file.path, nullptr, 16));
+    for (std::size_t at = kFramesStart; at < bytes.size();) {
+      const auto frame = decode_frame(Bytes(bytes).subspan(at), id, at);
+      if (!frame) break;
+      if (const auto* skip = std::get_if<Skip>(&frame->body)) skips.push_back(*skip);
+      at += frame->bytes;
+    }
+  }
+  return skips;
+}
+
+TEST_F(Segmented, ASkipSaysExactlyWhereTheLogStoodAfterIt) {
+  for (int i = 0; world_.log().usage().segments < 2; ++i) {
+    world_.set_term(1 + static_cast<std::uint64_t>(i / 3));
+    // Few of two shards stay, between many of another that go.
+    const std::uint32_t shard = i % 7 == 3 ? 0 : i % 7 == 5 ? 1 : 2;
+    ASSERT_TRUE(world_.append_to(shard_key(shard), 4000));
+    flush();
+  }
+  // The second time, skips of the first stand in the source.
+  for (const std::uint32_t shard : {2U, 1U}) {
+    trim(shard_key(shard), kEverything);
+    ASSERT_TRUE(clean());
+    const std::vector<Skip> skips = skips_on(disk_);
+    EXPECT_GE(skips.size(), 2U);
+    for (const Skip& skip : skips) expect_true(skip);
+    ASSERT_TRUE(world_.open().has_value());
+    EXPECT_EQ(difference(world_.log(), world_.model), "");
+  }
+}
+
+class Cleaning : public Segmented {
+ protected:
+  void SetUp() override {
+    Segmented::SetUp();
+    // A segment that dies as a whole, two of which a third stays, one that is not sealed.
+    fill_segment(shard_key(0));
+    for (int i = 0; world_.log().usage().segments < 4; ++i) {
+      ASSERT_TRUE(world_.append_to(shard_key(i % 3 == 0 ? 1 : 0), 5000));
+      flush();
+    }
+    trim(shard_key(0), kEverything);
+  }
+  [[nodiscard]] std::vector<std::string> files() const {
+    std::vector<std::string> paths;
+    for (const SimDisk::FileInfo& file : disk_.files()) {
+      if (file.path.ends_with(".seg")) paths.push_back(file.path);
+    }
+    return paths;
+  }
+};
+
+TEST_F(Cleaning, OnAFullDiskFreesWhatNeedsNoCopy) {
+  // Enough for the list of segments.
+  disk_.set_capacity(disk_.used_bytes() + 4 * kBlockBytes);
+  EXPECT_TRUE(clean());
+  EXPECT_EQ(world_.log().usage().segments, 3U);
+  // What that gave back is not for copies: there is less than the node itself may need.
+  EXPECT_FALSE(clean());
+  disk_.set_capacity(disk_.used_bytes() + log_options().free_bytes_min);
+  const std::uint64_t before = world_.log().usage().bytes;
+  EXPECT_TRUE(clean());
+  EXPECT_LT(world_.log().usage().bytes, before);
+  EXPECT_EQ(after_power_cut(), "");
+}
+
+// The cleaner used up the file that the next list of segments was to be written to.
+TEST_F(Cleaning, WithoutAFileForTheNextListTheLogFillsUpAndFailsNoFlush) {
+  // So that the next segment is prepared.
+  for (int i = 0; i < 8; ++i) {
+    ASSERT_TRUE(world_.append_to(shard_key(1), 5000));
+    flush();
+  }
+  disk_.fail({.op = jepsen::DiskOp::kCreate,
+              .error = Errc::kTooManyFiles,
+              .span = jepsen::FaultSpan::kUntilCleared,
+              .path_part = kManifestSpareName});
+  ASSERT_TRUE(clean());
+  for (int i = 0; i < 100 && world_.append_to(shard_key(1), 5000); ++i) {
+    ASSERT_TRUE(world_.flush().has_value());
+  }
+  ASSERT_TRUE(world_.log().prepare_error().has_value());
+  EXPECT_EQ(world_.log().prepare_error()->code(), Errc::kTooManyFiles);
+  disk_.clear_faults();
+  ASSERT_TRUE(world_.append_to(shard_key(1), 5000));
+  flush();
+  EXPECT_EQ(after_power_cut(), "");
+}
+
+TEST_F(Cleaning, OneSegmentThatCannotBeReadHoldsUpNoOther) {
+  const std::string bad = segment_file_name(SegmentId(2));
+  disk_.fail({.op = jepsen::DiskOp::kRead,
+              .error = Errc::kIo,
+              .span = jepsen::FaultSpan::kUntilCleared,
+              .path_part = bad});
+  const std::uint64_t before = world_.log().usage().bytes;
+  EXPECT_TRUE(clean());
+  EXPECT_EQ(world_.log().usage().segments, 3U);
+  const std::uint64_t left = world_.log().usage().bytes;
+  EXPECT_LT(left + log_options().segment_bytes_min, before);
+  // It alone is tried again, and that leaves nothing behind.
+  const std::vector<std::string> listed = files();
+  EXPECT_THAT(listed, ::testing::Contains(bad));
+  EXPECT_FALSE(clean());
+  EXPECT_EQ(files(), listed);
+  disk_.clear_faults();
+  EXPECT_TRUE(clean());
+  EXPECT_LT(world_.log().usage().bytes, left);
+  EXPECT_EQ(after_power_cut(), "");
+}
+
+TEST_F(Cleaning, AListThatCannotBeWrittenLeavesNoCopies) {
+  const std::vector<std::string> before = files();
+  disk_.fail({.op = jepsen::DiskOp::kRename, .error = Errc::kIo});
+  EXPECT_FALSE(clean());
+  EXPECT_EQ(files(), before);
+  EXPECT_EQ(difference(world_.log(), world_.model), "");
+  EXPECT_TRUE(clean());
+  EXPECT_EQ(after_power_cut(), "");
+}
+
+// The sync of the new list's name fails: the disk may have that list or the one before, and what
+// either names must be there until a recovery has settled which it is.
+TEST_F(Cleaning, AListWhoseNameMayBeLostTakesNothingFromTheOther) {
+  // Each of the two copies takes one sync of the directory.
+  disk_.fail({.op = jepsen::DiskOp::kSyncDirectory, .nth = 3, .error = Errc::kIo});
+  EXPECT_FALSE(clean());
+  const auto expect_whole = [this] {
+    for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+      auto after = disk_.crash(seed, {});
+      LogWorld next(after->root(), 1);
+      next.model.starts = world_.model.starts;
+      const auto opened = next.open();
+      ASSERT_TRUE(opened.has_value()) << opened.error().describe();
+      ASSERT_EQ(difference(next.log(), world_.model), "");
+    }
+  };
+  expect_whole();
+  // A recovery reads the new list, and dies in each of its calls.
+  for (std::uint64_t call = 1;; ++call) {
+    disk_.restart();
+    disk_.crash_at(disk_.operations() + call);
+    LogWorld dying(disk_.root(), 1);
+    (void)dying.open();
+    if (!disk_.crashed()) break;
+    expect_whole();
+  }
+}
+
+// The history of `world` on another disk: same sizes, same segment numbers.
+void copy_history(LogWorld& world, SimDisk& disk, const SegmentedLogOptions& options) {
+  auto root = disk.root();
+  ASSERT_TRUE(SegmentedLog::create(*root, options).has_value());
+  auto opened = SegmentedLog::open(*root, options);
+  ASSERT_TRUE(opened.has_value());
+  for (const auto& [index, entry] : world.model.entries) {
+    Entry copy = entry;
+    copy.header.group = options.incarnation;
+    copy.header.previous_chain = opened->log->last_chain();
+    ASSERT_EQ(opened->log->room(entry.payload.size() + 200), Room::kReady);
+    opened->log->append({&copy, 1});
+    auto job = opened->log->take_flush();
+    ASSERT_TRUE(job->run().has_value());
+    opened->log->complete_flush(std::move(job));
+  }
+}
+
+TEST_F(Segmented, ASegmentOfAnotherGroupIsNotTakenForOurs) {
+  fill_segment(shard_key(0));
+  SimDisk other;
+  SegmentedLogOptions options = log_options();
+  options.group = GroupId(4);
+  options.incarnation = GroupIncarnation(78);
+  copy_history(world_, other, options);
+  for (const std::uint64_t number : {1U, 2U}) {
+    const std::string name = segment_file_name(SegmentId(number));
+    const std::vector<std::byte> ours = disk_.contents(name);
+    disk_.put(name, other.contents(name));
+    expect_refused(name);
+    disk_.put(name, ours);
+    ASSERT_TRUE(world_.open().has_value());
+  }
+}
+
+// The same group on another node, as when disks of two replicas are mixed up.
+TEST_F(Segmented, ASegmentOfAnotherNodeIsNotTakenForOurs) {
+  fill_segment(shard_key(0));
+  SimDisk other;
+  SegmentedLogOptions options = log_options();
+  options.node = NodeIncarnation(6);
+  copy_history(world_, other, options);
+  for (const std::uint64_t number : {1U, 2U}) {
+    const std::string name = segment_file_name(SegmentId(number));
+    const std::vector<std::byte> ours = disk_.contents(name);
+    disk_.put(name, other.contents(name));
+    expect_refused(name);
+    disk_.put(name, ours);
+    ASSERT_TRUE(world_.open().has_value());
+  }
+}
+
+TEST_F(Segmented, ASegmentUnderAnothersNameIsNotTakenForIt) {
+  fill_segment(shard_key(0));
+  fill_segment(shard_key(0));
+  disk_.put(segment_file_name(SegmentId(2)), disk_.contents(segment_file_name(SegmentId(1))));
+  expect_refused(segment_file_name(SegmentId(2)));
+}
+
+// A power cut in the middle of the last of some writes; what it left bears no later claim.
+class TornEnd : public Segmented {
+ protected:
+  void SetUp() override {
+    Segmented::SetUp();
+    for (int i = 0; i < 4; ++i) {
+      ASSERT_TRUE(world_.append_to(shard_key(0), 300));
+      flush();
+    }
+    std::vector<std::byte> bytes = disk_.contents(active_);
+    const std::size_t frame = frame_bytes(kEntryHeaderBytes, 300);
+    last_at_ = kFramesStart + 3 * frame;
+    bytes[last_at_ + kEnvelopeBytes] ^= std::byte{1};
+    disk_.put(active_, bytes);
+  }
+  const std::string active_ = segment_file_name(SegmentId(1));
+  std::uint64_t last_at_ = 0;
+};
+
+TEST_F(TornEnd, IsCutAboveWhatIsProvenDurable) {
+  world_.evidence = {.index = Index(3), .source = "the checkpoint"};
+  ASSERT_TRUE(world_.open().has_value());
+  EXPECT_EQ(world_.log().last().index, Index(3));
+  ASSERT_TRUE(world_.report().torn.has_value());
+  EXPECT_EQ(world_.report().torn->position, last_at_);
+}
+
+TEST_F(TornEnd, IsDamageWhereAnEntryIsProvenDurable) {
+  world_.evidence = {.index = Index(4), .source = "the checkpoint"};
+  expect_refused(active_);
+  const auto opened = world_.open();
+  EXPECT_THAT(opened.error().message(),
+              ::testing::HasSubstr("byte " + std::to_string(last_at_) +
+                                   ": entry 4 fails its checksum, but the checkpoint proves"));
+}
+
+TEST_F(TornEnd, MissingEntriesAreDamageWhereTheyAreProvenDurable) {
+  std::vector<std::byte> bytes = disk_.contents(active_);
+  std::fill(bytes.begin() + static_cast<std::ptrdiff_t>(last_at_), bytes.end(), std::byte{0});
+  disk_.put(active_, bytes);
+  world_.evidence = {.index = Index(7), .source = "the image 5"};
+  expect_refused(active_);
+  EXPECT_THAT(world_.open().error().message(),
+              ::testing::HasSubstr("entry 4 is missing, but the image 5 proves that entry 7"));
+  world_.evidence = {.index = Index(3), .source = "the image 5"};
+  EXPECT_TRUE(world_.open().has_value());
+}
+
+// Another object takes over the directory once the work that is out is over: none may follow it.
+TEST(SegmentedPreparation, NothingFollowsWhatIsOutWhenItIsStopped) {
+  for (const bool stopped : {false, true}) {
+    SimDisk disk;
+    struct Job {
+      std::move_only_function<Result<void>()> work;
+      std::move_only_function<void(Result<void>)> done;
+    };
+    std::deque<Job> jobs;
+    LogWorld world(disk.root(), 1);
+    world.options.background = [&jobs](auto work, auto done) {
+      jobs.push_back({.work = std::move(work), .done = std::move(done)});
+    };
+    ASSERT_TRUE(world.create() && world.open());
+    while (jobs.empty()) ASSERT_TRUE(world.append(5000) && world.flush());
+    if (stopped) world.log().stop_preparing();
+    Job job = std::move(jobs.front());
+    jobs.pop_front();
+    job.done(job.work());
+    EXPECT_EQ(jobs.empty(), stopped);
+  }
+}
+
+}  // namespace
+}  // namespace lignum::storage
