@@ -22,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "jepsen/mutants/mutant_list.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/sim/run.h"
 #include "jepsen/sim/run_plan.h"
@@ -31,7 +32,6 @@
 #include "jepsen/single_run.h"
 #include "net/wire/moment.h"
 #include "raft/base/check.h"
-#include "raft/base/mutant_list.h"
 
 namespace lignum::jepsen {
 

@@ -11,9 +11,9 @@
 #include <string_view>
 #include <vector>
 
+#include "jepsen/mutants/mutant.h"
+#include "jepsen/mutants/mutant_list.h"
 #include "jepsen/seed_report.h"
-#include "raft/base/mutant.h"
-#include "raft/base/mutant_list.h"
 
 namespace lignum::jepsen {
 

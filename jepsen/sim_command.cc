@@ -24,12 +24,12 @@
 #include "jepsen/check/log_check.h"
 #include "jepsen/explore/small_scope.h"
 #include "jepsen/live/live_command.h"
+#include "jepsen/mutants/find_mutant.h"
+#include "jepsen/mutants/mutant.h"
 #include "jepsen/seed_farm.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/single_run.h"
-#include "raft/base/find_mutant.h"
-#include "raft/base/mutant.h"
 
 namespace lignum::jepsen {
 
@@ -123,7 +123,7 @@ std::optional<Mutant> mutant_of(const SimOptions& options) {
   if (options.mutant.empty()) return Mutant::kNone;
   const auto found = find_mutant(options.mutant);
   if (!found) {
-    fmt::print(stderr, "jepsen: no bug is named '{}'; raft/base/mutant_list.h names them\n",
+    fmt::print(stderr, "jepsen: no bug is named '{}'; jepsen/mutants/mutant_list.h names them\n",
                options.mutant);
   }
   return found;
@@ -222,7 +222,7 @@ int run_jepsen(int argc, char** argv) {
       ->needs(seed);
   CLI::Option* const mutant =
       sim->add_option("--mutant", options.mutant,
-                      "With this bug on purpose (raft/base/mutant_list.h; preset mutants)");
+                      "With this bug on purpose (jepsen/mutants/mutant_list.h; preset mutants)");
   CLI::Option* const mutants =
       sim->add_flag("--mutants", options.mutants,
                     "Each of the bugs on purpose, until a seed of --seeds shows it")

@@ -1,5 +1,5 @@
 # The vocabulary that every floor stands on, and the pure consensus core.
-lignum_library(lignum_vocabulary SOURCES base/check.cc base/error.cc base/mutant.cc)
+lignum_library(lignum_vocabulary SOURCES base/check.cc base/error.cc)
 
 lignum_library(lignum_raft
   SOURCES

@@ -7,7 +7,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/core_state.h"
@@ -67,8 +66,7 @@ void Core::State::advance_commit() {
   Leader* const leader = leading();
   if (leader == nullptr) return;
   const Index held = leader->held_by_majority(context());
-  const bool own = log.term_at(held) == hard_state.term || mutant(Mutant::kCommitOldTerm);
-  if (held <= commit || !own) return;
+  if (held <= commit || log.term_at(held) != hard_state.term) return;
   commit = held;
   commit_moved = true;
   leader->on_committed(commit);
@@ -113,7 +111,7 @@ void Core::State::on_read_reply(const ReplicaId& from, const ReadReply& reply) {
 void Core::State::begin_read_round() {
   const Leader* const leader = leading();
   if (leader == nullptr || !reads.gathering()) return;
-  if (commit < leader->start() && !mutant(Mutant::kReadBeforeOwnCommit)) return;
+  if (commit < leader->start()) return;
   reads.begin_round(commit);
   leader->send_heartbeats(context());
   release_reads();

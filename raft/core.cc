@@ -13,7 +13,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
@@ -124,10 +123,6 @@ void Core::State::send_when_durable(const ReplicaId& to, MessageBody body) {
   }
 }
 
-void Core::State::send_at_once(const ReplicaId& to, MessageBody body) {
-  push(message_to(to, std::move(body)));
-}
-
 void Core::State::push(Message message) {
   // Messages that the host does not take in time are dropped, as a network might do.
   if (buggify(Buggify::kRaftMessageDropped)) return;
@@ -183,7 +178,7 @@ void Core::tick() {
 void Core::step(Message message) {
   State& state = *state_;
   if (message.to != state.self || message.from == state.self) return;
-  if (state.damaged && !mutant(Mutant::kDamagedReplicaVotes)) return;
+  if (state.damaged) return;
   checked(*this, [&] {
     if (state.counts(message)) state.dispatch(message);
   });
@@ -223,7 +218,6 @@ void Core::State::dispatch(Message& message) {
     return;
   }
   if (term < hard_state.term) {
-    if (mutant(Mutant::kStaleLeaderAccepted)) return dispatch_current(message);
     answer_stale(message);
     return;
   }

@@ -120,8 +120,6 @@ struct Core::State {
   void send(const ReplicaId& to, MessageBody body);
   // Sends a message that promises that everything accepted so far is durable, once that is true.
   void send_when_durable(const ReplicaId& to, MessageBody body);
-  // Sends a message without waiting. Only mutants use it (raft/base/mutant.h).
-  void send_at_once(const ReplicaId& to, MessageBody body);
   void push(Message message);
   void note_role_change();
   void reset_election_timer();

@@ -9,7 +9,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/core_state.h"
@@ -99,15 +98,13 @@ void Core::State::campaign(Campaign kind) {
     const RequestVote request{.term = candidacy, .last = log.last(), .kind = kind};
     // The request names this replica's last entry, so that entry must be durable, too. If a crash
     // lost it, the votes would have been given to a longer log than the leader has.
-    if (mutant(Mutant::kOwnVoteBeforeFlush)) {
-      send_at_once(voter, request);
-    } else if (asks) {
+    if (asks) {
       send(voter, request);
     } else {
       send_when_durable(voter, request);
     }
   }
-  if (asks || mutant(Mutant::kOwnVoteBeforeFlush)) {
+  if (asks) {
     on_vote_reply(self,
                   {.term = hard_state.term, .candidacy = candidacy, .kind = kind, .granted = true});
   }
@@ -125,8 +122,7 @@ void Core::State::on_own_vote_durable() {
 
 void Core::State::on_vote_reply(const ReplicaId& from, const RequestVoteReply& reply) {
   auto* const candidate = std::get_if<Candidate>(&role);
-  const bool any_kind = mutant(Mutant::kPreVoteCountsAsVote);
-  if (candidate == nullptr || (reply.kind != candidate->kind && !any_kind)) return;
+  if (candidate == nullptr || reply.kind != candidate->kind) return;
   const bool asks = candidate->kind == Campaign::kPreVote;
   if (reply.candidacy != (asks ? hard_state.term.next() : hard_state.term)) return;
   candidate->votes.emplace(from, reply.granted);
@@ -178,11 +174,7 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
   if (!asks && request.term > hard_state.term) become_follower(request.term, std::nullopt);
   const bool free = hard_state.vote == from || (!hard_state.vote && !known_leader().has_value()) ||
                     (asks && request.term > hard_state.term);
-  bool up_to_date = request.last >= log.last();
-  if (mutant(Mutant::kVoteByIndexOnly)) up_to_date = request.last.index >= log.last().index;
-  if (mutant(Mutant::kVoteByDurableLog)) {
-    up_to_date = request.last >= LogId{.term = *log.term_at(log.durable()), .index = log.durable()};
-  }
+  const bool up_to_date = request.last >= log.last();
   if (!up_to_date && membership().is_learner(self) && !hears_leader()) blocks_election = true;
   const RequestVoteReply reply{.term = hard_state.term,
                                .candidacy = request.term,
@@ -194,7 +186,6 @@ void Core::State::on_vote_request(const ReplicaId& from, const RequestVote& requ
   }
   election_elapsed = 0;
   save_vote(hard_state.term, from);
-  if (mutant(Mutant::kVoteBeforeFlush)) return send_at_once(from, reply);
   send_when_durable(from, reply);
 }
 

@@ -8,7 +8,6 @@
 
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/log_view.h"
@@ -43,7 +42,7 @@ void send_append(const Context& core, const ReplicaId& to, Progress& progress,
   const Index last = previous + entries.size();
   // Not above the last index of this message: the rest of the follower's log may differ.
   const Index known =
-      mutant(Mutant::kFollowerOvercommit) ? core.commit : std::min(core.commit, last);
+      std::min(core.commit, last);
   std::size_t bytes = 0;
   for (const Entry& entry : entries) bytes += weight_of(entry);
   progress.on_sent(entries.size(), bytes, known);
@@ -55,10 +54,9 @@ void send_append(const Context& core, const ReplicaId& to, Progress& progress,
 }
 
 void send_heartbeat(const Context& core, const ReplicaId& to, const Progress& progress) {
-  const bool over = mutant(Mutant::kHeartbeatOvercommit);
   core.send(to, Heartbeat{.term = core.term,
                           .session = progress.session(),
-                          .commit = over ? core.commit : std::min(core.commit, progress.match()),
+                          .commit = std::min(core.commit, progress.match()),
                           .read_sequence = core.read_sequence});
 }
 
@@ -134,22 +132,11 @@ Index Leader::held_by_majority(const Context& core) const {
   const LogView& log = core.log;
   const auto match = [&](const ReplicaId& replica) {
     // A leader counts itself like any other voter: by what is on its disk.
-    const bool early = mutant(Mutant::kLeaderCountsUnflushed);
-    const bool twice = mutant(Mutant::kLeaderCountedTwice) && !followers_.empty() &&
-                       replica == followers_.begin()->first;
-    if (replica == core.self || twice) {
-      return std::optional<Index>(early ? log.last().index : log.durable());
-    }
+    if (replica == core.self) return std::optional<Index>(log.durable());
     const auto found = followers_.find(replica);
     return found == followers_.end() ? std::nullopt : std::optional<Index>(found->second.match());
   };
-  if (mutant(Mutant::kLearnerCountsForCommit)) {
-    const std::vector<ReplicaId> members = core.membership().members();
-    return committed_index(members, match);
-  }
-  if (mutant(Mutant::kCommitOnOwnFlush)) return log.durable();
-  const Index held = committed_index(core.membership(), match);
-  return mutant(Mutant::kCommitOneTooFar) ? std::min(held.next(), log.last().index) : held;
+  return committed_index(core.membership(), match);
 }
 
 // ---------------------------------------------------------------- replication

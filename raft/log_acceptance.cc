@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/core_state.h"
@@ -77,19 +76,16 @@ void Core::State::on_append(const ReplicaId& from, AppendEntries& request) {
   const Index last = request.previous.index + request.entries.size();
   // Entries below the log's first one are committed, so they match.
   const bool matches =
-      request.previous.index < log.base().index || log.has(request.previous) ||
-      (mutant(Mutant::kPreviousTermIgnored) && request.previous.index <= log.last().index);
+      request.previous.index < log.base().index || log.has(request.previous);
   if (!matches) {
     reply.conflict = log.last_not_above(request.previous.index, request.previous.term);
     send(from, reply);
     return;
   }
   if (!accept_entries(request.entries)) return;
-  const bool over = mutant(Mutant::kFollowerOvercommit);
-  commit_to(std::min(request.commit, over ? log.last().index : last));
+  commit_to(std::min(request.commit, last));
   // Not this log's last index: entries after the leader's last one are not verified.
-  reply.match = mutant(Mutant::kAckOwnLastIndex) ? log.last().index : last;
-  if (mutant(Mutant::kAckBeforeFlush)) return send_at_once(from, reply);
+  reply.match = last;
   send_when_durable(from, reply);
 }
 
@@ -98,11 +94,7 @@ bool Core::State::accept_entries(std::vector<Entry>& entries) {
     return entry.header.index >= log.base().index &&
            log.term_at(entry.header.index) != entry.header.term;
   };
-  auto first = std::ranges::find_if(entries, differs);
-  if (mutant(Mutant::kTruncateWithoutConflict) && !entries.empty() &&
-      entries.front().header.index > commit) {
-    first = entries.begin();
-  }
+  const auto first = std::ranges::find_if(entries, differs);
   if (first == entries.end()) return true;
   const Index index = first->header.index;
   if (index <= commit) {
@@ -118,7 +110,7 @@ bool Core::State::accept_entries(std::vector<Entry>& entries) {
     const Index kept(index.value() - 1);
     log.truncate_after(kept);
     writes.truncate_after(kept);
-    if (!mutant(Mutant::kConfigurationNotRolledBack)) configs.truncate_after(kept);
+    configs.truncate_after(kept);
   }
   for (auto entry = first; entry != entries.end(); ++entry) {
     log.append(entry->header.id());
@@ -148,15 +140,12 @@ void Core::State::on_snapshot(const ReplicaId& from, const InstallSnapshot& inst
                     .previous = snapshot.id.index,
                     .match = snapshot.id.index,
                     .conflict = std::nullopt};
-  if (snapshot.id.index <= commit && !mutant(Mutant::kSnapshotBelowCommit)) {
+  if (snapshot.id.index <= commit) {
     reply.match = commit;
     send_when_durable(from, reply);
     return;
   }
-  const bool kept = mutant(Mutant::kSnapshotKeepsConflictingTail)
-                        ? snapshot.id.index <= log.last().index
-                        : log.has(snapshot.id);
-  if (kept && !mutant(Mutant::kSnapshotDropsMatchingTail)) {
+  if (log.has(snapshot.id)) {
     // The log contains the last entry of the snapshot. Keep it, and the entries after it.
     commit_to(snapshot.id.index);
     send_when_durable(from, reply);

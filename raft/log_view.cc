@@ -8,7 +8,6 @@
 #include <span>
 
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 
 namespace lignum::raft {
@@ -94,10 +93,6 @@ void LogView::compact(LogId base) {
 
 void LogView::on_durable(std::uint64_t truncation, LogId last) {
   CHECK(truncation <= truncation_);
-  if (mutant(Mutant::kStaleFlushCounts)) {
-    durable_ = std::max(durable_, std::min(last.index, submitted_));
-    return;
-  }
   if (truncation != truncation_ || last.index <= durable_) return;
   CHECK(last.index <= submitted_);
   CHECK(has(last));

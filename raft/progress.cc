@@ -8,7 +8,6 @@
 
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
 
@@ -108,7 +107,6 @@ bool Progress::on_accepted(Index match, Index base) {
 }
 
 bool Progress::on_rejected(Index previous, Index retry_after) {
-  if (mutant(Mutant::kMatchFallsOnReject)) match_ = std::min(match_, retry_after);
   // Messages in flight have a previous index in [match, next), so this reply is old.
   if (previous <= match_ || previous >= next_ || state_ == ProgressState::kSnapshot) return false;
   // After a snapshot no probe is in flight yet, even if next() is where an earlier one began.

@@ -8,7 +8,6 @@
 #include <span>
 
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 
@@ -40,20 +39,18 @@ VoteResult vote_result(std::span<const ReplicaId> voters, const VoteOf& vote) {
     }
   }
   const std::size_t majority =
-      mutant(Mutant::kHalfIsAMajority) ? (voters.size() + 1) / 2 : majority_of(voters.size());
+      majority_of(voters.size());
   if (yes >= majority) return VoteResult::kWon;
   return yes + open >= majority ? VoteResult::kPending : VoteResult::kLost;
 }
 
 Index committed_index(const Membership& membership, const MatchOf& match) {
-  if (mutant(Mutant::kCommitWithoutOldMajority)) return committed_index(membership.voters, match);
   return std::min(committed_index(membership.voters, match),
                   committed_index(membership.outgoing, match));
 }
 
 VoteResult vote_result(const Membership& membership, const VoteOf& vote) {
   const VoteResult incoming = vote_result(membership.voters, vote);
-  if (mutant(Mutant::kVoteWithoutOldMajority)) return incoming;
   const VoteResult outgoing = vote_result(membership.outgoing, vote);
   if (incoming == outgoing) return incoming;
   // If one set has lost, the other cannot change the result.

@@ -6,7 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "raft/options.h"
@@ -37,10 +36,10 @@ std::vector<ReadTracker::Confirmed> ReadTracker::take_confirmed(const Membership
       if (voter == self) return std::optional<bool>(true);
       const auto found = answers_.find(voter);
       const bool answered =
-          found != answers_.end() && (found->second >= wanted || mutant(Mutant::kReadByOldAnswers));
+          found != answers_.end() && found->second >= wanted;
       return answered ? std::optional<bool>(true) : std::nullopt;
     });
-    if (result != VoteResult::kWon && !mutant(Mutant::kReadWithoutQuorum)) break;
+    if (result != VoteResult::kWon) break;
     for (const Read& read : rounds_.front().reads) {
       confirmed.push_back({.read = read, .index = rounds_.front().index});
     }

@@ -9,7 +9,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/core_state.h"
@@ -91,7 +90,7 @@ LogId Core::State::append_membership(const Membership& next) {
 void Core::State::on_membership_committed() {
   Leader* const leader = leading();
   // Wait until the newest configuration and this leader's first entry are committed.
-  const bool open = configs.latest().index > commit && !mutant(Mutant::kJointLeftUncommitted);
+  const bool open = configs.latest().index > commit;
   if (leader == nullptr || commit < leader->start() || open) return;
   if (membership().joint()) {
     if (!membership().auto_leave) return;

@@ -20,6 +20,7 @@
 #include <variant>
 #include <vector>
 
+#include "jepsen/mutants/mutant.h"
 #include "jepsen/sim/shortages.h"
 #include "jepsen/sim/sim_disk.h"
 #include "jepsen/sim/sim_network.h"
@@ -32,7 +33,6 @@
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/describe.h"
@@ -93,7 +93,7 @@ std::optional<HostNumber> node_of_address(const std::string& address) {
 }
 
 ReplicaId replica_of(HostNumber node, std::size_t disks_lost) {
-  const std::size_t disk = mutant(Mutant::kLostDiskKeepsItsName) ? 0 : disks_lost;
+  const std::size_t disk = mutant(Mutant::kLostDiskReusesIncarnation) ? 0 : disks_lost;
   return {.node = NodeId(node + 1), .incarnation = NodeIncarnation(kNodesMax * (disk + 1) + node)};
 }
 

@@ -12,7 +12,6 @@
 #include "net/backup/backup_store.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -112,7 +111,6 @@ class Expiry {
 
   Result<void> keep_what_backups_need() {
     TRY_ASSIGN(names, folder_.backups());
-    if (mutant(Mutant::kExpiryForgetsOlderBackups)) names.clear();
     // The store may not list it yet.
     names.insert(names.begin(), newest_);
     for (const std::string& name : names) {

@@ -20,7 +20,6 @@
 #include "net/backup/group_copy.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -234,7 +233,6 @@ GroupCopy::Last BackupRun::known_of(GroupId group, const Source& source) {
 }
 
 Result<TimeUs> BackupRun::confirm(const schema::ObjectName& object) {
-  if (mutant(Mutant::kBackupTrustsTheStore)) return object.written_us();
   const std::string name = BackupFolder::name_of(object);
   const auto listed = data_.find(name);
   // Some stores list new objects late.
@@ -291,7 +289,6 @@ Result<void> BackupRun::read_moment() {
   if (closed.empty()) return std::unexpected(sources_[facts_.groups.front()].now.error());
   // The clock counts, too: otherwise all backups of an idle cluster would have the same moment.
   moment_ = std::max(std::ranges::max(closed), slowest_clock);
-  if (mutant(Mutant::kBackupMomentTooEarly)) moment_ = std::ranges::min(closed);
   return {};
 }
 
@@ -300,7 +297,6 @@ Result<void> BackupRun::choose_moment() {
     // Before the moment: what consumers have committed must not be newer than the records.
     read_states();
     TRY(read_moment());
-    if (mutant(Mutant::kBackupStateAfterMoment)) read_states();
     TRY_ASSIGN(facts, cluster_.cluster());
     if (facts.groups == facts_.groups) return {};
     facts_.groups = std::move(facts.groups);

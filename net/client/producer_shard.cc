@@ -17,7 +17,6 @@
 #include "net/wire/moment.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/record.h"
@@ -233,7 +232,7 @@ void ProducerShard::adopt(const std::optional<ProducerIdentity>& identity) {
 void ProducerShard::lose_session() {
   if (session_ != Session::kOpen) return;
   const bool last_epoch = identity_.epoch == std::numeric_limits<std::int16_t>::max();
-  session_ = last_epoch || mutant(Mutant::kLostSessionTakesAFreshId) ? Session::kForgotten
+  session_ = last_epoch ? Session::kForgotten
                                                                      : Session::kLost;
 }
 
@@ -297,7 +296,6 @@ void ProducerShard::send(ProducerBatch& batch, Moment now, ProducerOutput& outpu
 }
 
 void ProducerShard::resend(Moment now, ProducerOutput& output) {
-  if (mutant(Mutant::kRetryUnderNewNumber)) return unstamp_from(0, next_sequence_);
   for (ProducerBatch& batch : sent_) {
     send(batch, now, output);
   }
@@ -412,7 +410,7 @@ void ProducerShard::recover(Moment now) {
 void ProducerShard::end_sent(std::size_t position, const Error& error, ProducerOutput& output) {
   ProducerBatch batch = std::move(sent_.at(position));
   sent_.erase(sent_.begin() + static_cast<std::ptrdiff_t>(position));
-  if (batch.maybe_admitted() && !mutant(Mutant::kClientCallsUnknownFailed)) {
+  if (batch.maybe_admitted()) {
     // Later batches may have been admitted too, so they keep their numbers. The server refuses
     // those that do not follow as out of sequence.
     lose_session();

@@ -13,7 +13,6 @@
 
 #include "net/client/tail_shard.h"
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
@@ -78,7 +77,7 @@ MergeStep TailMerge::next_step(std::optional<TimeUs> quiet_bound) const {
     return {.kind = open_until ? MergeStep::Kind::kBlocked : MergeStep::Kind::kDone, .target = {}};
   }
   const auto& [time, key, index] = *heads_.begin();
-  if (open_until && time > *open_until && !mutant(Mutant::kMergeDoesNotWait)) {
+  if (open_until && time > *open_until) {
     return {.kind = MergeStep::Kind::kBlocked, .shard = nullptr, .target = latest_};
   }
   return {.kind = MergeStep::Kind::kBatch, .shard = &shards_[index], .target = {}};

@@ -20,7 +20,6 @@
 #include "net/wire/moment.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
@@ -341,7 +340,7 @@ Result<const RecordView*> TailReader::next_record(Current& current) {
       shard.pass(current.batch);
       return nullptr;
     }
-    if (record->offset < shard.position() && !mutant(Mutant::kCursorRepeatsTheBatch)) {
+    if (record->offset < shard.position()) {
       continue;  // the batch began before the place asked for
     }
     shard.advance(record->offset.next(), current.batch.append_time);
@@ -371,7 +370,7 @@ ReadRecord TailReader::show(const Current& current, const RecordView& record) {
 
 TailPlace TailReader::resume_place(const TailShard& shard) const {
   const bool taken = current_ && current_->shard == &shard;
-  return taken && !mutant(Mutant::kCursorForgetsTheBatch) ? shard.place() : shard.resume_from();
+  return taken ? shard.place() : shard.resume_from();
 }
 
 std::string TailReader::cursor() const {

@@ -19,7 +19,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 
@@ -265,15 +264,13 @@ void TailShard::meet_gap(Offset to, const Error& error) {
   if (to <= fetch_ || gap_) {
     return;
   }
-  if (!mutant(Mutant::kTailJumpsAGap)) {
-    gap_ = Gap{.stream = stream_,
+  gap_ = Gap{.stream = stream_,
                .stream_id = key_.stream,
                .shard = key_.shard,
                .from = fetch_,
                .to = to,
                .reason = error.code()};
     gap_error_ = error;
-  }
   fetch_ = to;
   fetch_after_.reset();
   entry_ = to;
@@ -410,8 +407,7 @@ TailPlace TailShard::resume_from() const {
   const bool past_end = end_ && *end_ < fetch_;
   const TailPlace fetched = past_end ? TailPlace{.offset = *end_, .after = end_after_}
                                      : TailPlace{.offset = fetch_, .after = fetch_after_};
-  const bool queued = !queue_.empty() && !mutant(Mutant::kCursorSkipsWhatIsQueued);
-  const bool waiting = queued || gap_;
+  const bool waiting = !queue_.empty() || gap_;
   return waiting || fetched.offset < position_.offset ? position_ : fetched;
 }
 

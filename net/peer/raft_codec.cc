@@ -14,7 +14,6 @@
 #include "net/wire/message.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -146,7 +145,7 @@ Result<raft::AppendEntries> decode(const peer::AppendEntries& in, GroupIncarnati
     out.entries.push_back(std::move(entry));
   }
   if (!cutter.used_up()) return broken("payload that belongs to no entry");
-  if (out.commit > before.index && !mutant(Mutant::kFollowerOvercommit)) {
+  if (out.commit > before.index) {
     return broken("a commit index beyond its entries");
   }
   return out;

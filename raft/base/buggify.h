@@ -4,7 +4,7 @@
 //
 // Some places of the product may behave in two ways: take a short cut or not, refuse or accept, do
 // little or much. Such a place asks buggify(...) whether to do the rare thing. Both ways are
-// correct, and only speed may depend on the choice. (For deliberate bugs see mutant.h.) The idea is
+// correct, and only speed may depend on the choice. The idea is
 // from FoundationDB.
 //
 // Only the simulator sets a decider, on its own thread and from its seed, so it tests the same code

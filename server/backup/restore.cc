@@ -24,7 +24,6 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/entry.h"
@@ -203,16 +202,12 @@ Result<void> remove_groups(storage::Directory& root, const std::string& name) {
   return root.remove(name);
 }
 
-const char* marker_name() {
-  return mutant(Mutant::kRestoreWritesBootstrap) ? kBootstrapFileName : storage::kRestoringFileName;
-}
-
 // Marks the directory, and removes what an interrupted restore has left.
 Result<void> begin(storage::Directory& root) {
   TRY(check_restorable(root));
   TRY_ASSIGN(begun, root.exists(storage::kRestoringFileName));
   if (!begun) {
-    TRY_ASSIGN(marker, root.open(marker_name(), storage::OpenMode::kCreate));
+    TRY_ASSIGN(marker, root.open(storage::kRestoringFileName, storage::OpenMode::kCreate));
     TRY(marker->sync());
   }
   TRY(root.sync());
@@ -243,9 +238,8 @@ class Restore {
     TRY(begin(root_));
     TRY_ASSIGN(votes, storage::HardStateFile::create(root_));
     for (const GroupId group : catalogue_.data_groups()) TRY(votes->make_room(group));
-    if (mutant(Mutant::kRestoreUnmarksEarly)) TRY(finish());
     TRY(write_groups());
-    if (!mutant(Mutant::kRestoreUnmarksEarly)) TRY(finish());
+    TRY(finish());
     return std::move(outcome_);
   }
 
@@ -259,7 +253,7 @@ class Restore {
                                         // Older builds do not understand the state.
                                         .format_version = storage::kDataFormatVersionCommands,
                                         .members = {}}));
-    TRY(root_.remove(marker_name()));
+    TRY(root_.remove(storage::kRestoringFileName));
     return root_.sync();
   }
 
@@ -409,9 +403,8 @@ class Restore {
         const EntryHeader& header = batch.header;
         bytes_read_ += batch.payload.size();
         const Part* const part = part_of(header.shard, group);
-        const std::uint32_t count = mutant(Mutant::kRestoreSkipsCutBatch) ? 1 : header.record_count;
         // They were deleted before the backup, or their stream while it was made.
-        if (part == nullptr || header.base_offset.value() + count <= part->end.start()) continue;
+        if (part == nullptr || header.base_offset.value() + header.record_count <= part->end.start()) continue;
         outcome_.records += header.base_offset.value() + header.record_count -
                             std::max(header.base_offset.value(), part->end.start());
         outcome_.bytes += batch.payload.size();

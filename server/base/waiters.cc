@@ -12,7 +12,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
 
@@ -36,8 +35,7 @@ void Waiters::applied(LogId id) {
     // Taken out first: the callback may add a waiter.
     Waiter waiter = std::move(waiters_.front());
     waiters_.pop_front();
-    const bool same = waiter.id == id || mutant(Mutant::kWaiterByIndexOnly);
-    waiter.callback(same ? Fate::kApplied : Fate::kLost);
+    waiter.callback(waiter.id == id ? Fate::kApplied : Fate::kLost);
   }
 }
 
@@ -92,7 +90,7 @@ void ReadWaiters::answer(const raft::ReadReady& read, Index applied) {
   asked_.erase(found);
   if (!read.index) {
     waiter.callback(fail(Errc::kNotLeader, "leadership of the group changed"));
-  } else if (*read.index <= applied || mutant(Mutant::kReadBeforeApplied)) {
+  } else if (*read.index <= applied) {
     waiter.callback({});
   } else {
     ready_.emplace(*read.index, std::move(waiter));

@@ -18,7 +18,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -46,7 +45,7 @@ namespace lignum::server {
 namespace {
 
 Refusal not_applied(Fate fate) {
-  if (fate == Fate::kLost || mutant(Mutant::kUnknownCalledFailed)) {
+  if (fate == Fate::kLost) {
     return {.error = Error(Errc::kNotLeader, "the entry was replaced and never happened")};
   }
   return {.error = Error(Errc::kUnknownOutcome,
@@ -307,7 +306,7 @@ void DataGroup::refuse_queue(const Refusal& refusal) {
   release_delayed(std::numeric_limits<std::int64_t>::max());
   auto held = std::exchange(held_, {});
   Queue queued = std::exchange(queue_, {});
-  if (!mutant(Mutant::kQueuedBytesLeak)) queued_bytes_ = 0;
+  queued_bytes_ = 0;
   for (auto& [shard, appends] : held) {
     for (auto& [turn, each] : appends) each.reply(std::unexpected(refusal));
   }
@@ -395,7 +394,6 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
     return refusal;
   };
   const std::int64_t deadline = request.deadline_monotonic_us;
-  if (mutant(Mutant::kRefusalNotConfirmed)) return reply(std::unexpected(answer()));
   if (!refused.rests_on || refused.rests_on->index <= replica_.applied().index) {
     return refuse_when_confirmed<AppendOutcome>(deadline, answer, std::move(reply));
   }

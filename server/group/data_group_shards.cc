@@ -10,7 +10,6 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/group/data_group.h"
@@ -58,10 +57,7 @@ void DataGroup::open_shards(const std::vector<ShardSettings>& wanted,
 Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& table) {
   std::optional<LogId> last;
   for (const auto& [key, shard] : state_->shards()) {
-    const net::StreamRoute* const stream = table.find(net::shard_of(key));
-    const bool unlisted = mutant(Mutant::kUnlistedSectionDropped) && stream != nullptr &&
-                          net::section_of(key) > stream->newest(net::shard_of(key).shard).number;
-    if (!table.is_deleted(key.stream) && !unlisted) continue;
+    if (!table.is_deleted(key.stream)) continue;
     TRY_ASSIGN(id, propose_command(encode_drop_shard(key), EntryUse::kGivesSpaceBack));
     admission_.dropping(key, id);
     last = id;

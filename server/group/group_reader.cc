@@ -17,7 +17,6 @@
 #include "net/proto/commands.pb.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/ports.h"
@@ -125,7 +124,7 @@ GroupStatePage GroupReader::page_after(const std::string& after_key) const {
 }
 
 void GroupReader::batches(const GroupBatchesRequest& request, Reply<GroupBatches> reply) {
-  if (replica_.closed_time() < request.until && !mutant(Mutant::kBackupTimeNotClosed)) {
+  if (replica_.closed_time() < request.until) {
     return close(request, std::move(reply));
   }
   fetch(request, std::move(reply));

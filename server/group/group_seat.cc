@@ -19,7 +19,6 @@
 #include "net/peer/snapshot_messages.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
@@ -244,7 +243,7 @@ void GroupSeat::receive(net::PeerMessage message) {
 }
 
 void GroupSeat::on_leave_reply(const net::LeaveReply& reply) {
-  if (reply.nonce != leave_nonce_ && !mutant(Mutant::kLeaveNotConfirmed)) return;
+  if (reply.nonce != leave_nonce_) return;
   removed_ = true;
   shared_.removed();
 }

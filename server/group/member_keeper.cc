@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/membership.h"
@@ -79,11 +78,8 @@ std::vector<raft::MemberChange> next_member_changes(const raft::Membership& now,
   }
   for (const ReplicaId& replica : wanted.voters) {
     if (now.is_voter(replica)) continue;
-    if (ready(peers, replica, last, lag_max)) {
-      changes.push_back({.replica = replica, .role = raft::MemberRole::kVoter});
-    } else if (!mutant(Mutant::kSuccessorNotAwaited)) {
-      return {};
-    }
+    if (!ready(peers, replica, last, lag_max)) return {};
+    changes.push_back({.replica = replica, .role = raft::MemberRole::kVoter});
   }
   for (const ReplicaId& member : now.members()) {
     if (holds(wanted.voters, member)) continue;

@@ -19,7 +19,6 @@
 #include "net/routing/sections.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -209,7 +208,6 @@ void MetaGroup::begin() {
 void MetaGroup::on_leadership_lost() {
   begin_at_.reset();
   producers_left_ = 0;
-  if (mutant(Mutant::kProducersWaitForEver)) return;
   for (auto& waiting : std::exchange(producers_waiting_, {})) {
     waiting(std::unexpected(not_admitting()));
   }
@@ -239,7 +237,7 @@ void MetaGroup::on_applied(const Entry& entry) {
 }
 
 void MetaGroup::on_restored() {
-  if (!mutant(Mutant::kRestoredCatalogueNotServed)) publish();
+  publish();
   reconcile_soon();
 }
 

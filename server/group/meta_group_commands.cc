@@ -18,7 +18,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
@@ -303,7 +302,6 @@ void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
               // More may wait than a block holds.
               return allocate_producers(ports_.now().monotonic_us + kOwnDeadlineUs);
             }
-            if (mutant(Mutant::kProducersWaitForEver)) return;
             for (auto& waiting : std::exchange(producers_waiting_, {})) {
               waiting(std::unexpected(outcome.error()));
             }

@@ -17,7 +17,6 @@
 #include "net/routing/sections.h"
 #include "net/wire/budget.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -52,8 +51,7 @@ struct ShardBounds {
 
   // The closed time of the shard, given that of its group.
   [[nodiscard]] TimeUs closed_time(TimeUs of_group) const {
-    const bool ends = successor && !mutant(Mutant::kSealedShardClosesTime);
-    return ends ? std::min(of_group, successor->after) : of_group;
+    return successor ? std::min(of_group, successor->after) : of_group;
   }
 };
 

@@ -14,7 +14,6 @@
 #include <utility>
 
 #include "net/routing/sections.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -104,7 +103,6 @@ void AgeKeeper::compare_with_wall(const Now& now) {
 
 std::optional<TimeUs> AgeKeeper::appended_before(std::int64_t age_ms, const Now& now) const {
   if (age_ms > std::numeric_limits<std::int64_t>::max() / kUsPerMs / 2) return std::nullopt;
-  if (mutant(Mutant::kAgeByStamps)) return now.wall_us - age_ms * kUsPerMs;
   return state_.ages().appended_by(replica_.confirmed_clock().at(now) - age_ms * kUsPerMs);
 }
 

@@ -11,7 +11,6 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
 #include "server/base/ports.h"
@@ -190,9 +189,7 @@ void SeatKeeper::step() {
   const auto table = shared_.router.table();
   for (const auto* const seats : {&found.unwanted, &found.replaced}) {
     for (GroupSeat* const seat : *seats) {
-      if (seat->removed() || mutant(Mutant::kFilesDeletedUnasked)) {
-        return dismiss(seat);
-      }
+      if (seat->removed()) return dismiss(seat);
       seat->ask_to_leave(table->nodes());
     }
   }

@@ -17,7 +17,6 @@
 #include "net/routing/sections.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -124,7 +123,7 @@ void ShardMover::compare() {
 
 bool ShardMover::is_oldest(ShardKey stored) const {
   const ShardKey shard = net::shard_of(stored);
-  if (stored == shard || mutant(Mutant::kNewestTrimsFirst)) return true;
+  if (stored == shard) return true;
   const auto table = parts_.router.table();
   const net::StreamRoute* const stream = table ? table->find(shard) : nullptr;
   return stream != nullptr && net::section_of(stored) <= stream->oldest(shard.shard).number;
@@ -194,9 +193,6 @@ bool ShardMover::step_sealed(ShardKey stored, const Shard& section, const net::S
   const bool empty = section.start == section.next;
   // A recovery has brought deleted records back.
   if (number < oldest && !empty) return propose(encode_trim_shard(stored, section.next));
-  if (number < oldest && mutant(Mutant::kEmptySectionDropped)) {
-    return propose(encode_drop_shard(stored));
-  }
   if (number != oldest || !empty) return false;
   send(stored, kMetaGroup, encode_forget_section(shard, number));
   return true;
@@ -216,11 +212,6 @@ void ShardMover::make_offer(ShardKey stored, GroupId to) {
       if (plan == nullptr || plan->to != to) return;
       seal(stored, encode_seal_shard(stored, to));
       open_.insert_or_assign(stored, Wait::kNothing);
-      if (!mutant(Mutant::kSentTooEarly)) return;
-      hand_over(stored, *parts_.state.find(stored),
-                {.number = net::section_of(stored) + 1,
-                 .group = to,
-                 .after = parts_.replica.last_stamp()});
     });
   });
 }
@@ -301,12 +292,12 @@ void ShardMover::take(Payload command, std::int64_t deadline_monotonic_us, Reply
   const auto checked = parts_.state.check_take(command.bytes());
   if (!checked) return reply(refuse(checked.error()));
   const auto [stored, after] = *checked;
-  if (parts_.state.find(stored) != nullptr && !mutant(Mutant::kSectionTakenTwice)) {
+  if (parts_.state.find(stored) != nullptr) {
     return reply(Done{});
   }
   // The shard waits for this entry, so it may use the reserve.
   reply_when_applied(parts_.propose(std::move(command), EntryUse::kGivesSpaceBack,
-                                    mutant(Mutant::kTakenAtOwnTime) ? 0 : after + 1),
+                                    after + 1),
                      deadline_monotonic_us, std::move(reply));
 }
 

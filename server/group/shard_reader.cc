@@ -17,7 +17,6 @@
 #include "net/wire/budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/ports.h"
@@ -119,9 +118,7 @@ ShardBounds bounds_of(const Shard& shard) {
 }
 
 TimeUs latest_close(const Replica& replica, const Now& now) {
-  if (mutant(Mutant::kReaderMovesTime)) return std::numeric_limits<TimeUs>::max();
-  const TimeUs own = now.wall_us + ShardReader::kSkewMaxUs;
-  return mutant(Mutant::kClosesByOwnClock) ? own : std::max(own, replica.highest_stamp());
+  return std::max(now.wall_us + ShardReader::kSkewMaxUs, replica.highest_stamp());
 }
 
 ShardReader::ShardReader(Replica& replica, Ports& ports, BoundsOf bounds_of)
@@ -396,20 +393,16 @@ void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned,
                       .next = planned.next,
                       .next_after = planned.last_append,
                       .bounds = *bounds,
-                      .closed_time = mutant(Mutant::kClosedByWhatIsProposed)
-                                         ? replica_.last_stamp()
-                                         : bounds->closed_time(replica_.closed_time())};
+                      .closed_time = bounds->closed_time(replica_.closed_time())};
   if (outcome.batches.size() > kReadBatchesMax) {
     outcome.batches.erase(outcome.batches.begin() + kReadBatchesMax, outcome.batches.end());
   }
-  const bool jumps = mutant(Mutant::kFilteredReadEndsTooFar) &&
-                     (request.level_mask != kLevelMaskAll || request.search);
   // A plain read has dealt with everything up to its last batch.
   if (!fetched.last && !outcome.batches.empty()) {
     const EntryHeader& last = outcome.batches.back().header;
     fetched.last = {.end = last.base_offset + last.record_count, .append_time = last.append_time};
   }
-  if (fetched.last && !jumps) {
+  if (fetched.last) {
     outcome.next = fetched.last->end;
     outcome.next_after = fetched.last->append_time;
   }
@@ -472,7 +465,7 @@ void ShardReader::wake(ShardKey shard) {
   if (found == parked_.end()) return;
   std::vector<Parked> all = std::move(found->second);
   parked_.erase(found);
-  if (!mutant(Mutant::kParkedReadsLeak) || bounds_of_(shard)) parked_count_ -= all.size();
+  parked_count_ -= all.size();
   for (Parked& parked : all) read(parked.request, std::move(parked.reply));
 }
 

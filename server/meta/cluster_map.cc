@@ -15,7 +15,6 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "server/meta/placement.h"
 
@@ -138,7 +137,7 @@ Result<std::vector<ReplicaId>> ClusterMap::replicas_on(const GroupReplicas& want
     if (member == nullptr) return no_member(node);
     ReplicaId replica = member->replica;
     // A node always has group 0, and always the same replica of it.
-    if (wanted.group != kMetaGroup && !mutant(Mutant::kReplicaKeepsItsName)) {
+    if (wanted.group != kMetaGroup) {
       replica.incarnation = NodeIncarnation(replica.incarnation.value() + epoch.value());
     }
     replicas.push_back(replica);

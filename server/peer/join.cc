@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <cstring>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -21,7 +20,6 @@
 #include "net/reading/pause.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
@@ -110,11 +108,7 @@ Error explain(const Error& why, const JoinOptions& how) {
 }  // namespace
 
 Result<Joined> join_cluster(storage::Directory& root, const JoinOptions& how) {
-  NodeIncarnation fresh = how.fresh;
-  if (mutant(Mutant::kLostDiskKeepsItsName)) {
-    fresh = NodeIncarnation(std::hash<std::string>()(how.address));
-  }
-  TRY_ASSIGN(incarnation, keep_incarnation(root, fresh));
+  TRY_ASSIGN(incarnation, keep_incarnation(root, how.fresh));
   wire::Request request;
   request.mutable_join()->set_incarnation(incarnation.value());
   request.mutable_join()->set_address(how.address);

@@ -15,7 +15,6 @@
 #include "net/peer/repair_messages.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "server/base/ports.h"
 #include "storage/log/log_mark.h"
@@ -87,7 +86,6 @@ void LogRepairer::begin() {
   state_missing_ = false;
   anew_ = false;
   goal_.reset();
-  ended_ = false;
   run(
       [this, bench = bench_, before]() -> Result<void> {
         if (before->repair) before->repair->discard();
@@ -136,7 +134,7 @@ void LogRepairer::worked(const Result<void>& outcome) {
   if (!missing_ && parts_.state_from && !anew_) return fetch_state();
   if (!missing_) return finish();
   const bool reached = !missing_->end && goal_ && missing_->after.id.index >= *goal_;
-  if (reached || (mutant(Mutant::kDamagedReplicaVotes) && !ended_)) return end_here();
+  if (reached) return end_here();
   refusals_ = 0;
   denied_ = false;
   idle_rounds_ = 0;
@@ -145,7 +143,6 @@ void LogRepairer::worked(const Result<void>& outcome) {
 }
 
 void LogRepairer::end_here() {
-  ended_ = true;
   work([](storage::LogRepair& repair) -> Result<void> {
     repair.end_here();
     return {};

@@ -184,7 +184,6 @@ class LogRepairer {
   bool resting_ = false;
   // If the end of the log is unknown: where a leader's log ended when it first replied.
   std::optional<Index> goal_;
-  bool ended_ = false;
   std::optional<std::int64_t> told_at_;
   std::optional<std::int64_t> warned_at_;
   Task stopped_;

@@ -10,7 +10,6 @@
 
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
@@ -117,7 +116,7 @@ void RepairAnswers::answer(const net::RepairRequest& request, net::RepairReply r
 void RepairAnswers::answer_end(net::RepairReply reply) {
   const Index after = reply.after.id.index;
   if (parts_.core.role() != raft::Role::kLeader) return send(std::move(reply));
-  reply.end = mutant(Mutant::kRepairEndsAtCommit) ? parts_.core.commit() : parts_.core.last().index;
+  reply.end = parts_.core.last().index;
   if (after >= reply.end) {
     reply.answer = Answer::kEnd;
     return send(std::move(reply));

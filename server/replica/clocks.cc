@@ -5,7 +5,6 @@
 #include <cstdlib>
 #include <optional>
 
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
 #include "raft/quorum.h"
@@ -62,8 +61,7 @@ void ConfirmedClock::look_at_wall(const Now& now) {
 }
 
 std::optional<std::int64_t> ConfirmedClock::wall_ahead(const Now& now) const {
-  const bool proven = wall_ && (now.monotonic_us - wall_->since_us >= proof_us_ ||
-                                mutant(Mutant::kClockBelievedAtOnce));
+  const bool proven = wall_ && now.monotonic_us - wall_->since_us >= proof_us_;
   return proven ? std::optional(wall_->ahead_us) : std::nullopt;
 }
 
@@ -95,7 +93,7 @@ std::optional<std::int64_t> ConfirmedClock::agreed_ahead(const raft::Membership&
       const auto ahead = of(other);
       return std::optional(ahead && *ahead >= *least);
     });
-    if (result == raft::VoteResult::kWon || mutant(Mutant::kOneClockIsEnough)) agreed = least;
+    if (result == raft::VoteResult::kWon) agreed = least;
   };
   for (const ReplicaId& voter : members.voters) consider(voter);
   for (const ReplicaId& voter : members.outgoing) consider(voter);

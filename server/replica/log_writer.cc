@@ -13,7 +13,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/hard_state.h"
@@ -166,10 +165,6 @@ void LogWriter::launch() {
   flights_.push_back(std::move(flight));
   if (flights_.back().job != nullptr || flights_.back().hard_state) {
     flush(flights_.back());
-    if (!mutant(Mutant::kPersistedBeforeFlush)) return;
-    for (raft::PersistOp& each : std::exchange(flights_.back().operations, {})) {
-      events_.on_persisted(std::move(each));
-    }
     return;
   }
   // Operations without bytes: there is nothing to wait for.
@@ -191,8 +186,7 @@ void LogWriter::flush(const Flight& flight) {
           return {};
         }
         // Vote and term are durable before any entry of that term (rule B9).
-        const bool left_behind = job != nullptr && mutant(Mutant::kHardStateLeftBehind);
-        if (hard_state && !left_behind) TRY(save_hard_state_(*hard_state));
+        if (hard_state) TRY(save_hard_state_(*hard_state));
         auto outcome = job == nullptr ? Result<void>{} : job->run();
         if (outcome || !is_shortage(outcome.error())) return outcome;
         *shortage = outcome.error();

@@ -19,7 +19,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/entry.h"
@@ -315,9 +314,7 @@ void Replica::on_role_change(const raft::RoleChange& change) {
 void Replica::apply_committed() {
   // What follows a snapshot is applied to its state.
   if (receiver_.installing()) return;
-  const Index target = mutant(Mutant::kAppliedBeforeFlush)
-                           ? core_.commit()
-                           : std::min(core_.commit(), core_.durable());
+  const Index target = std::min(core_.commit(), core_.durable());
   while (applied_.id.index < target && damage_.empty()) {
     const Index next = applied_.id.index.next();
     const RecentEntries::Item* const found = recent_.find(next);
@@ -334,7 +331,7 @@ void Replica::apply_committed() {
   recent_.release(applied_.id.index, none ? 0 : kRecentBytes);
   const auto own_no_op = core_.leadership_start();
   const bool opened =
-      own_no_op && (applied_.id.index >= *own_no_op || mutant(Mutant::kAdmissionBeforeNoOp));
+      own_no_op && applied_.id.index >= *own_no_op;
   if (!admitting_ && opened && damage_.empty()) {
     admitting_ = true;
     owner_.on_admitting();
@@ -391,8 +388,7 @@ void Replica::on_restored() {
                             installed.error().message()));
   }
   applied_ = *installed;
-  if (mutant(Mutant::kRestoredTimeForgotten)) applied_.append_time = 0;
-  if (!mutant(Mutant::kRestoredStampsForgotten)) clock_.inherit(applied_.append_time);
+  clock_.inherit(applied_.append_time);
   upkeep_.restored();
   ports_.report(Severity::kInfo, fmt::format("group {}: the snapshot up to entry {} is installed",
                                              group_.value(), applied_.id.index.value()));

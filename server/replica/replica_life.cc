@@ -19,7 +19,6 @@
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/core.h"
@@ -260,7 +259,6 @@ void Replica::answer_leave(const net::LeaveRequest& request) {
                  .body = net::LeaveReply{
                      .from = core_.self(), .to = request.from, .nonce = request.nonce}});
   };
-  if (mutant(Mutant::kLeaveNotConfirmed)) return answer({});
   if (admitting()) confirm_read(ports_.now().monotonic_us + kLeavePatienceUs, answer);
 }
 

@@ -14,7 +14,6 @@
 #include "net/tls/login.h"
 #include "net/wire/session_account.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -230,7 +229,6 @@ Result<void> check_need(const Router& router, const AccessPolicy& policy, const 
 
 Result<void> check_request(const Router& router, const AccessPolicy& policy, const Caller& caller,
                            const wire::Request& request) {
-  if (mutant(Mutant::kRightsNotChecked)) return {};
   const auto users = router.users();
   const auto table = router.table();
   auto need = need_of(request, *table);

@@ -13,7 +13,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/shard/producer_table.h"
@@ -71,7 +70,7 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
                                                              request.shard.shard.value()))};
   }
   const auto seal = sealing_.find(request.shard);
-  if (shard->successor || (seal != sealing_.end() && !mutant(Mutant::kSealedShardAdmits))) {
+  if (shard->successor || seal != sealing_.end()) {
     return Refused{.error = Error(Errc::kNotLeader, "the shard has moved to another group"),
                    .rests_on = shard->successor ? std::nullopt : std::optional(seal->second)};
   }
@@ -82,8 +81,7 @@ AdmissionVerdict Admission::decide(const AdmissionRequest& request) const {
   // A repeated conditional append is a duplicate first: its own success moved the offset.
   AdmissionVerdict verdict = decide_producer(*shard, lane, request, next);
   if (!std::holds_alternative<Admitted>(verdict)) return verdict;
-  const Offset end = mutant(Mutant::kExpectedOffsetOfApplied) ? shard->next : next;
-  if (request.expected_offset && *request.expected_offset != end) {
+  if (request.expected_offset && *request.expected_offset != next) {
     return Refused{
         .error = Error(Errc::kOffsetMismatch,
                        fmt::format("offset {} was expected; the shard's next offset is {}",
@@ -104,7 +102,6 @@ AdmissionVerdict Admission::decide_producer(const Shard& shard, const Lane* lane
   for (const auto& [batch, stamp] : own) {
     const bool same = stamp == *request.producer && batch.record_count == request.record_count;
     if (same || is_content_id(stamp.id)) {
-      if (mutant(Mutant::kInFlightForgotten)) return Admitted{.base_offset = next};
       return DuplicateInFlight{.original = batch.id};
     }
     if (stamp.epoch != session.epoch) session.batches.clear();

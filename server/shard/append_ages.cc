@@ -9,7 +9,6 @@
 
 #include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -56,7 +55,7 @@ void AppendAges::close_gap(std::int64_t wall_ahead_us) {
   const std::int64_t missed = std::clamp<std::int64_t>(
       wall_ahead_us - wall_ahead_us_.value_or(wall_ahead_us), 0, kFarthest);
   for (AgeNote& note : notes_) {
-    if (!gap_ || (note.stamp > *gap_ && !mutant(Mutant::kGapAgesAll))) break;
+    if (!gap_ || note.stamp > *gap_) break;
     note.confirmed_us = within_bounds(note.confirmed_us - missed);
   }
   gap_.reset();

@@ -10,7 +10,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
 
@@ -28,13 +27,13 @@ std::int32_t last_sequence_of(std::int32_t first, std::uint32_t records) {
 ProducerVerdict judge_unknown(std::optional<ProducerId> evicted, const ProducerStamp& stamp,
                               Comeback comeback) {
   if (comeback == Comeback::kNewEpoch && stamp.epoch > 0) evicted.reset();
-  if (stamp.base_sequence != 0 && !mutant(Mutant::kUnknownProducerIsNew)) {
+  if (stamp.base_sequence != 0) {
     return Error(Errc::kUnknownProducer,
                  fmt::format("producer {} begins at sequence {}, but this shard does not know the "
                              "producer; request a new producer id",
                              stamp.id.value(), stamp.base_sequence));
   }
-  if (evicted && stamp.id <= *evicted && !mutant(Mutant::kEvictedProducerIsNew)) {
+  if (evicted && stamp.id <= *evicted) {
     return Error(
         Errc::kUnknownProducer,
         fmt::format("this shard may have forgotten producer {} (it has forgotten producers up to "
@@ -73,7 +72,6 @@ ProducerVerdict judge_producer(const ProducerSession* session, std::optional<Pro
   const std::int32_t last = last_sequence_of(stamp.base_sequence, records);
   for (const ProducedBatch& batch : session->batches) {
     if (batch.first_sequence == stamp.base_sequence && batch.last_sequence == last) {
-      if (mutant(Mutant::kDuplicateAccepted)) return ProducerAccepts{};
       return ProducerDuplicate{.original = batch};
     }
   }

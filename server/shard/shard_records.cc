@@ -17,7 +17,6 @@
 #include "net/routing/sections.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/shard/append_ages.h"
@@ -111,7 +110,6 @@ Payload encode_take_shard(ShardKey shard, const Shard& before, TimeUs after) {
   take.set_after_us(after);
   take.set_last_append_us(before.last_append);
   take.set_event_lead_us(before.event_lead);
-  if (mutant(Mutant::kProducersStayBehind)) return encode(command);
   if (const auto evicted = before.producers.evicted()) take.set_evicted_producer(evicted->value());
   for (const auto& [id, session] : before.producers.sessions()) {
     schema::TakenProducer& producer = *take.add_producers();
@@ -210,11 +208,9 @@ std::string encode_shard_record(const Shard& shard) {
   record.set_chain_high(shard.chain.high);
   record.set_last_append_us(shard.last_append);
   record.set_retention_ms(shard.retention_ms);
-  if (!mutant(Mutant::kRetentionNotKept)) record.set_retention_bytes(shard.retention_bytes);
+  record.set_retention_bytes(shard.retention_bytes);
   const auto evicted = shard.producers.evicted();
-  if (evicted && !mutant(Mutant::kEvictionsNotKept)) {
-    record.set_evicted_producer(evicted->value());
-  }
+  if (evicted) record.set_evicted_producer(evicted->value());
   record.set_first(shard.first.value());
   record.set_after_us(shard.after);
   record.set_before_first_us(shard.before_first);

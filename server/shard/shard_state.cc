@@ -17,7 +17,6 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/sections.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -81,7 +80,7 @@ Result<void> ShardState::apply_batch(const Entry& entry) {
                                             header.shard.shard.value()));
   }
   Shard& shard = found->second;
-  if (shard.successor && !mutant(Mutant::kSealedShardAdmits)) {
+  if (shard.successor) {
     return fail(Errc::kCorrupt, fmt::format("entry {} is a batch of shard {}/{}, which is sealed",
                                             header.index.value(), header.shard.stream.value(),
                                             header.shard.shard.value()));
@@ -143,8 +142,7 @@ Result<void> ShardState::apply_command(const Entry& entry) {
       const auto found = shards_.find(key_of(command.trim()));
       if (found == shards_.end()) return {};
       Shard& shard = found->second;
-      const Offset kept = mutant(Mutant::kTrimGoesBack) ? Offset() : shard.start;
-      shard.start = std::max(kept, std::min(Offset(command.trim().start()), shard.next));
+      shard.start = std::max(shard.start, std::min(Offset(command.trim().start()), shard.next));
       changed_shards_.insert(found->first);
       return {};
     }
@@ -279,7 +277,7 @@ Result<std::pair<ShardKey, TimeUs>> ShardState::check_take(Bytes payload) const 
 Result<void> ShardState::take(const schema::TakeShard& body) {
   const ShardKey key = key_of(body.open());
   // A group keeps even its empty sections, so a late message cannot open one again.
-  if (shards_.contains(key) && !mutant(Mutant::kSectionTakenTwice)) return {};
+  if (shards_.contains(key)) return {};
   TRY_ASSIGN(shard, taken(body));
   if (shard.last_append != 0)
     newest_batch_ = std::max(newest_batch_.value_or(0), shard.last_append);
@@ -318,7 +316,6 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
          .value = shard == nullptr ? std::nullopt : std::optional(encode_shard_record(*shard))});
   }
   for (const auto& [key, producer] : std::exchange(changed_producers_, {})) {
-    if (mutant(Mutant::kSessionsNotCheckpointed)) continue;
     const Shard* shard = find(key);
     const ProducerSession* session = shard == nullptr ? nullptr : shard->producers.find(producer);
     writes.push_back({.key = producer_key_text(key, producer),
@@ -336,7 +333,6 @@ void ShardState::for_each(
   if (compared_ != 0) visit(kComparedKey, std::to_string(compared_));
   for (const auto& [key, shard] : shards_) {
     visit(shard_key_text(key), encode_shard_record(shard));
-    if (mutant(Mutant::kSessionsNotInImage)) continue;
     for (const auto& [producer, session] : shard.producers.sessions()) {
       visit(producer_key_text(key, producer), encode_producer_record(session));
     }

@@ -16,7 +16,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/log/kept_entries.h"
@@ -79,10 +78,6 @@ Found locate(const SegmentIndex& index, const ShardRange& range, std::size_t byt
       [&](const ShardEntry& batch) { return batch.base + batch.count <= range.options.from; });
   for (; at != list->second.end() && at->base < range.options.below; ++at) {
     if ((at->level_mask & range.options.level_mask) == 0) continue;
-    if (mutant(Mutant::kFilterWantsWholeBatches) &&
-        (at->level_mask & ~range.options.level_mask) != 0) {
-      continue;
-    }
     if (!found.locations.empty() && bytes >= bytes_max) {
       found.more = true;
       break;
@@ -270,10 +265,7 @@ std::optional<std::vector<Entry>> TailCache::read(ShardKey shard,
   std::size_t taken = 0;
   for (; at != batches.end() && at->header.base_offset < options.below; ++at) {
     if (at->header.base_offset + at->header.record_count <= options.from) continue;
-    if ((at->header.level_mask & options.level_mask) == 0) {
-      if (mutant(Mutant::kFilterEndsAtOthers)) break;
-      continue;
-    }
+    if ((at->header.level_mask & options.level_mask) == 0) continue;
     if (!entries.empty() && taken >= options.bytes_max) break;
     taken += at->payload.size();
     entries.push_back(*at);
@@ -340,16 +332,14 @@ std::optional<Offset> LogContents::find_time(ShardKey shard, TimeUs time) const 
   const auto first_since = [time](const std::vector<ShardEntry>& batches) -> std::optional<Offset> {
     const auto at =
         std::partition_point(batches.begin(), batches.end(), [time](const ShardEntry& batch) {
-          return batch.append_time < time ||
-                 (mutant(Mutant::kTimeSearchPassesByEqual) && batch.append_time == time);
+          return batch.append_time < time;
         });
     return at == batches.end() ? std::nullopt : std::optional(at->base);
   };
   for (const SegmentPtr& segment : segments) {
     const auto summary = segment->shards().find(shard);
     if (!segment->record().sealed || summary == segment->shards().end() ||
-        summary->second.last_time < time ||
-        (mutant(Mutant::kTimeSearchPassesByASegment) && summary->second.last_time == time)) {
+        summary->second.last_time < time) {
       continue;
     }
     const auto index = index_of(segment);

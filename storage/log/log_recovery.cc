@@ -18,7 +18,6 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/file.h"
@@ -254,7 +253,7 @@ Result<void> LogRecovery::judge(const TailScan& scan) const {
                             "a torn write; nothing was changed",
                             active_path_, scan.end, next.value(), scan.damage));
   }
-  if (evidence_.index < next || mutant(Mutant::kEvidenceIgnored)) return {};
+  if (evidence_.index < next) return {};
   return fail(Errc::kCorrupt,
               fmt::format("{}: byte {}: entry {} {}, but {} proves that entry {} was flushed: this "
                           "is damage, not a torn write; nothing was changed",

@@ -16,7 +16,6 @@
 #include <fmt/format.h>
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/file.h"
@@ -252,7 +251,7 @@ std::optional<LogMark> LogRepair::clipped(const LogMark& hole) const {
     if (evidence_.mark && evidence_.mark->id.index < to.id.index) to = *evidence_.mark;
     if (to.id.index < wanted_->end->index) return std::nullopt;
   }
-  if (to.id.index > contained() && !mutant(Mutant::kRepairFillsWithAHole)) return std::nullopt;
+  if (to.id.index > contained()) return std::nullopt;
   return to;
 }
 

@@ -12,7 +12,6 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/types.h"
 #include "storage/format/file.h"
 #include "storage/log/frame_codec.h"
@@ -165,7 +164,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
     point = std::move(found);
   }
   staged_ = std::make_unique<LogFlush>(files_.directory, files_.manifest);
-  if (!mutant(Mutant::kCacheSurvivesTruncation)) contents_.cache.clear();
+  contents_.cache.clear();
   contents_.durable = std::min(contents_.durable, last_kept);
   ++truncation_;
   std::optional<SegmentRecord> cut;
@@ -195,8 +194,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
       return std::find(dropped.begin(), dropped.end(), record.id) != dropped.end();
     });
     for (SegmentRecord& listed : manifest.segments) {
-      const bool told = !mutant(Mutant::kTruncationNotRecorded);
-      if (cut && told && listed.id == cut->id) listed = *cut;
+      if (cut && listed.id == cut->id) listed = *cut;
     }
   });
   for (SegmentPtr& segment : removed) staged_->remove(std::move(segment));

@@ -16,7 +16,6 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -290,7 +289,6 @@ Result<void> ManifestFile::store(const Manifest& manifest) {
   TRY(file->write_at(0, bytes.bytes()));
   TRY(file->sync());
   TRY(directory_.rename(kManifestSpareName, kManifestName));
-  if (mutant(Mutant::kManifestRenameNotSynced)) return {};
   return directory_.sync();
 }
 

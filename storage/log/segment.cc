@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -153,8 +152,7 @@ Result<Entry> Segment::entry_in(const Payload& block, std::uint64_t begin,
   }
   Entry entry{.header = *header,
               .payload = block.slice(offset + frame->payload_at(), header->payload_bytes)};
-  const bool intact = payload_intact(*header, entry.payload.bytes());
-  if (!intact && !mutant(Mutant::kUnverifiedRead)) return damage(*this, at.position);
+  if (!payload_intact(*header, entry.payload.bytes())) return damage(*this, at.position);
   return entry;
 }
 

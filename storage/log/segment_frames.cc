@@ -12,7 +12,6 @@
 #include <variant>
 
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -54,7 +53,7 @@ void take_frames(TailScan& scan, const SegmentFrames& frames, GroupIncarnation i
     // Frames of an earlier, removed tail do not continue the chain.
     if (group_of(found->frame) != incarnation || !found->follows(scan.mark)) return;
     if (const EntryHeader* const header = found->entry()) {
-      if (!found->intact() && !mutant(Mutant::kTornPayloadAccepted)) return;
+      if (!found->intact()) return;
       scan.index.add(*header, static_cast<std::uint32_t>(scan.end),
                      static_cast<std::uint32_t>(found->frame.bytes));
     } else if (found->after) {
@@ -102,7 +101,6 @@ std::uint64_t SegmentFrames::next(std::uint64_t position, std::uint64_t end) con
 }
 
 std::string proof_of_flush(Bytes bytes, SegmentId segment, std::uint64_t position) {
-  if (mutant(Mutant::kDamageTakenForTornTail)) return "";
   const auto later = evidence_behind(bytes, segment, position);
   const bool flushed_past = later && later->flushed > position;
   const bool too_far = later && later->position - position > kInFlightWindowMax;

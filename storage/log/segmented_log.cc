@@ -17,7 +17,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -233,7 +232,7 @@ SegmentRecord SegmentedLog::seal_active(std::uint64_t frames_end) {
                   .position = record.footer_at,
                   .buffer = std::move(block),
                   .bytes = footer_bytes});
-  if (!mutant(Mutant::kSealedTailNotSynced)) staged_->sync(writer_->file());
+  staged_->sync(writer_->file());
   sealed->seal(record, std::move(index));
   staged_->sealed.push_back(sealed);
   return record;
@@ -295,7 +294,7 @@ std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
   flush_bytes_ -= flush_bytes_ / kFlushAverage;
   if (writer_->dirty()) {
     job->write(writer_->take());
-    if (!mutant(Mutant::kLogNotSynced)) job->sync(writer_->file());
+    job->sync(writer_->file());
   }
   job->durable = contents_.mark.id.index;
   job->active = contents_.active()->id();

@@ -7,7 +7,6 @@
 #include <span>
 
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
@@ -82,7 +81,7 @@ std::optional<HardStateBlock> decode_hard_state(Bytes block) {
     raft::HardState state{.term = Term(load_le<std::uint64_t>(block, 24)),
                           .vote = std::nullopt,
                           .recovery = load_le<std::uint64_t>(block, 40)};
-    if (load_le<std::uint8_t>(block, 17) != 0 && !mutant(Mutant::kVoteLostAtRestart)) {
+    if (load_le<std::uint8_t>(block, 17) != 0) {
       state.vote = ReplicaId{.node = NodeId(load_le<std::uint32_t>(block, 20)),
                              .incarnation = NodeIncarnation(load_le<std::uint64_t>(block, 32))};
     }

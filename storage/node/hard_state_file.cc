@@ -16,7 +16,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/hard_state.h"
@@ -38,7 +37,7 @@ struct Slot {
 
   [[nodiscard]] std::uint64_t sequence() const { return best ? best->sequence : 0; }
   void add(const HardStateBlock& block, std::size_t copy) {
-    if (!best || block.sequence > best->sequence || mutant(Mutant::kStaleCopyWins)) {
+    if (!best || block.sequence > best->sequence) {
       best = block;
       holds_best.fill(false);
     }
@@ -235,8 +234,7 @@ Result<HardStateFile::GroupRecord> HardStateFile::read_group(GroupId group) cons
   }
   record.hidden = !refused.empty() && (!slots[0].best || !slots[1].best);
   if (record.hidden) return record;
-  const bool second = slots[1].sequence() > slots[0].sequence();
-  const std::size_t number = second != mutant(Mutant::kOlderHardStateWins) ? 1 : 0;
+  const std::size_t number = slots[1].sequence() > slots[0].sequence() ? 1 : 0;
   const Slot& newest = slots.at(number);
   const Slot& other = slots.at(1 - number);
   record.sequence = newest.sequence();
@@ -419,7 +417,6 @@ Result<void> HardStateFile::write_requests(const std::vector<Request>& requests)
       }
     }
   }
-  if (mutant(Mutant::kHardStateNotSynced)) return {};
   return file_->sync();
 }
 

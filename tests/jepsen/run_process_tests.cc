@@ -10,6 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "jepsen/mutants/mutant.h"
+#include "jepsen/mutants/mutant_list.h"
 #include "jepsen/seed_farm.h"
 #include "jepsen/seed_report.h"
 #include "jepsen/sim/run.h"
@@ -18,8 +20,6 @@
 #include "jepsen/single_run.h"
 #include "net/wire/moment.h"
 #include "raft/base/check.h"
-#include "raft/base/mutant.h"
-#include "raft/base/mutant_list.h"
 
 namespace lignum::jepsen {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "jepsen/explore/small_scope.h"
 #ifdef LIGNUM_MUTANTS
-#include "raft/base/mutant.h"
+#include "jepsen/mutants/mutant.h"
 #endif
 
 namespace lignum::jepsen {

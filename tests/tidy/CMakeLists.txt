@@ -22,3 +22,11 @@ foreach(floor raft storage net server cli jepsen)
 endforeach()
 add_library(headers_alone OBJECT ${lone_headers})
 target_link_libraries(headers_alone PRIVATE lignum_flags lignum_wire_schema lignum_schema)
+
+# The mutant patches must still match the sources.
+find_program(PYTHON3 python3)
+if(PYTHON3)
+  add_test(NAME Tidy.MutantPatchesApply
+    COMMAND ${PYTHON3} ${PROJECT_SOURCE_DIR}/jepsen/mutants/apply.py --check)
+  set_tests_properties(Tidy.MutantPatchesApply PROPERTIES LABELS tidy)
+endif()

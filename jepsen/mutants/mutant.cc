@@ -1,12 +1,12 @@
-#include "raft/base/mutant.h"
+#include "jepsen/mutants/mutant.h"
 
 #ifdef LIGNUM_MUTANTS
 
 #include <cstdlib>
 #include <optional>
 
+#include "jepsen/mutants/find_mutant.h"
 #include "raft/base/check.h"
-#include "raft/base/find_mutant.h"
 
 namespace lignum {
 

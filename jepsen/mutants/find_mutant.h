@@ -8,8 +8,8 @@
 #include <string_view>
 #include <utility>
 
-#include "raft/base/mutant.h"
-#include "raft/base/mutant_list.h"
+#include "jepsen/mutants/mutant.h"
+#include "jepsen/mutants/mutant_list.h"
 
 namespace lignum {
 

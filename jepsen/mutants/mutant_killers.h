@@ -5,7 +5,7 @@
 #include <array>
 #include <string_view>
 
-#include "raft/base/mutant.h"
+#include "jepsen/mutants/mutant.h"
 
 namespace lignum {
 
