@@ -22,7 +22,6 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutant.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
@@ -219,7 +218,6 @@ void MetaGroup::begin() {
 void MetaGroup::on_leadership_lost() {
   begin_at_.reset();
   producers_left_ = 0;
-  if (mutant(Mutant::kProducersWaitForEver)) return;
   for (auto& waiting : std::exchange(producers_waiting_, {})) {
     waiting(std::unexpected(not_admitting()));
   }
@@ -249,7 +247,7 @@ void MetaGroup::on_applied(const Entry& entry) {
 }
 
 void MetaGroup::on_restored() {
-  if (!mutant(Mutant::kRestoredCatalogueNotServed)) publish();
+  publish();
   reconcile_soon();
 }
 
@@ -816,7 +814,6 @@ void MetaGroup::allocate_producers(std::int64_t deadline_monotonic_us) {
               // More may wait than a block holds.
               return allocate_producers(ports_.now().monotonic_us + kOwnDeadlineUs);
             }
-            if (mutant(Mutant::kProducersWaitForEver)) return;
             for (auto& waiting : std::exchange(producers_waiting_, {})) {
               waiting(std::unexpected(outcome.error()));
             }

@@ -9,7 +9,7 @@
 
 #include "jepsen/explore/model_checker.h"
 #ifdef LIGNUM_MUTANTS
-#include "raft/base/mutant.h"
+#include "jepsen/mutants/mutant.h"
 #endif
 
 namespace lignum::jepsen {
