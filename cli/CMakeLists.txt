@@ -2,57 +2,57 @@ add_subdirectory(bench)
 
 # What was meant by a wrong word; jepsen asks it too.
 lignum_library(lignum_words
-  SOURCES word_hints.cc
+  SOURCES config/suggestions.cc
   PUBLIC lignum_vocabulary PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
 
 # logctl: everything but main is a library, so that tests link it.
 lignum_library(lignum_cli
   SOURCES
-    append.cc
+    commands/append.cc
     append_arguments.cc
-    append_report.cc
-    backup.cc
+    append/append_report.cc
+    commands/backup.cc
     admin_arguments.cc
-    bench.cc
+    commands/bench.cc
     bench_command.cc
-    cluster_access.cc
-    cluster_status.cc
-    cluster_verify.cc
+    config/cluster_access.cc
+    commands/cluster.cc
+    commands/cluster_verify.cc
     command_line.cc
-    completion.cc
-    contexts.cc
-    exit_code.cc
-    global_words.cc
-    input_file.cc
-    login_verbs.cc
-    node_verbs.cc
+    config/completion.cc
+    config/contexts.cc
+    output/exit_code.cc
+    config/global_flags.cc
+    input/input_file.cc
+    commands/login.cc
+    commands/nodes.cc
     program.cc
-    read.cc
+    commands/read.cc
     read_arguments.cc
-    record_lines.cc
-    record_printer.cc
-    streams.cc
-    terminal.cc
-    text_file.cc
-    user_verbs.cc
-    verify.cc
-    flag_value.cc
-    follow/file_set.cc
-    follow/file_set_rotation.cc
-    follow/folders.cc
-    follow/follow_state.cc
-    follow/followed_file.cc
-    follow/follower.cc
-    follow/journal_file.cc
-    follow/journal_record.cc
-    follow/journal_set.cc
-    follow/log_file.cc
-    follow/sent_records.cc
-    line_joiner.cc
+    input/record_lines.cc
+    output/record_printer.cc
+    commands/streams.cc
+    output/terminal.cc
+    config/text_file.cc
+    commands/users.cc
+    commands/verify.cc
+    config/flag_value.cc
+    agent/file_set.cc
+    agent/file_set_rotation.cc
+    agent/directory_watcher.cc
+    agent/follow_state.cc
+    agent/followed_file.cc
+    agent/agent.cc
+    agent/journal_file.cc
+    agent/journal_record.cc
+    agent/journal_set.cc
+    agent/log_file.cc
+    agent/sent_records.cc
+    input/multiline.cc
   APART
-    append_stream.cc
-    consumers.cc
-    shards.cc
+    append/append_stream.cc
+    commands/consumers.cc
+    commands/shards.cc
   PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_intake lignum_query lignum_reading
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_edges lignum_bench lignum_scrub lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH

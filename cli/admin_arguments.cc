@@ -17,11 +17,11 @@
 #include <utility>
 #include <vector>
 
-#include "cli/flag_value.h"
+#include "cli/config/flag_value.h"
 #include "cli/help_texts.h"
 #include "cli/options.h"
 #include "cli/read_arguments.h"
-#include "cli/terminal.h"
+#include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/reading/stream_choice.h"
 #include "net/text/nearest_word.h"

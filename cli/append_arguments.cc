@@ -15,9 +15,9 @@
 #include <string_view>
 #include <utility>
 
-#include "cli/flag_value.h"
+#include "cli/config/flag_value.h"
 #include "cli/help_texts.h"
-#include "cli/line_joiner.h"
+#include "cli/input/multiline.h"
 #include "cli/options.h"
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/line_joiner.h"
+#include "cli/input/multiline.h"
 #include "cli/options.h"
 #include "net/intake/item_reader.h"
 #include "raft/base/error.h"

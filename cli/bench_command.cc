@@ -18,10 +18,10 @@
 #include <utility>
 #include <vector>
 
-#include "cli/bench.h"
-#include "cli/flag_value.h"
+#include "cli/commands/bench.h"
+#include "cli/config/flag_value.h"
 #include "cli/options.h"
-#include "cli/terminal.h"
+#include "cli/output/terminal.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "storage/format/compression.h"

@@ -6,7 +6,7 @@
 #include <variant>
 #include <vector>
 
-#include "cli/completion.h"
+#include "cli/config/completion.h"
 #include "cli/options.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

@@ -10,12 +10,12 @@
 #include <variant>
 #include <vector>
 
-#include "cli/bench.h"
-#include "cli/cluster_access.h"
-#include "cli/line_joiner.h"
-#include "cli/record_printer.h"
-#include "cli/terminal.h"
-#include "cli/verify.h"
+#include "cli/commands/bench.h"
+#include "cli/config/cluster_access.h"
+#include "cli/input/multiline.h"
+#include "cli/output/record_printer.h"
+#include "cli/output/terminal.h"
+#include "cli/commands/verify.h"
 #include "net/client/client.h"
 #include "net/intake/record_input.h"
 #include "net/text/quantity_text.h"

@@ -16,11 +16,11 @@
 #include <utility>
 #include <vector>
 
-#include "cli/flag_value.h"
+#include "cli/config/flag_value.h"
 #include "cli/help_texts.h"
 #include "cli/options.h"
-#include "cli/record_printer.h"
-#include "cli/terminal.h"
+#include "cli/output/record_printer.h"
+#include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "net/query/query.h"
 #include "net/query/scanner.h"

@@ -5,9 +5,9 @@
 #include <atomic>
 #include <chrono>
 
-#include "cli/exit_code.h"
+#include "cli/output/exit_code.h"
 #include "cli/options.h"
-#include "cli/terminal.h"
+#include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 

@@ -1,9 +1,9 @@
 # What `logctl bench` measures with, and the bare limit it measures against.
 lignum_library(lignum_bench
   SOURCES
-    limit_disk.cc
-    limit_rig.cc
-    limit_server.cc
+    baseline_disk.cc
+    baseline_rig.cc
+    baseline_server.cc
     node_load.cc
     workload.cc
   PUBLIC lignum_client lignum_wire lignum_files Threads::Threads

@@ -1,17 +1,17 @@
 lignum_test(cli_tests
   SOURCES
-    cluster_access_tests.cc
-    cluster_changes_tests.cc
-    command_line_tests.cc
-    contexts_tests.cc
-    input_tests.cc
-    join_tests.cc
-    printer_tests.cc
-    shard_comparison_tests.cc
-  APART cluster_view_tests.cc intake_tests.cc text_tests.cc
+    config/cluster_access_test.cc
+    commands/cluster_test.cc
+    command_line_test.cc
+    config/contexts_test.cc
+    input/record_parser_test.cc
+    input/multiline_test.cc
+    output/record_printer_test.cc
+    commands/shard_comparison_test.cc
+  APART commands/cluster_view_test.cc input/record_builder_test.cc output/text_test.cc
   LIBRARIES lignum_cli LABELS unit)
 
 lignum_test(cli_verb_tests
-  SOURCES bench_tests.cc consumer_tests.cc fake_client.cc follow_line_tests.cc follow_tests.cc
-    input_file_tests.cc replica_check_tests.cc search_tests.cc user_tests.cc verb_tests.cc
+  SOURCES bench/bench_test.cc commands/consumers_test.cc fake_client.cc agent/followed_file_test.cc agent/file_set_test.cc
+    input/input_file_test.cc commands/cluster_verify_test.cc commands/search_test.cc commands/users_test.cc commands/append_test.cc
   LIBRARIES lignum_cli lignum_bench LABELS unit threads)

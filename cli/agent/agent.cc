@@ -1,0 +1,721 @@
+#include <fmt/format.h>
+#include <sys/resource.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <functional>
+#include <future>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "cli/append/append_report.h"
+#include "cli/append/append_stream.h"
+#include "cli/output/exit_code.h"
+#include "cli/agent/file_set.h"
+#include "cli/agent/follow_state.h"
+#include "cli/agent/followed_file.h"
+#include "cli/agent/journal_set.h"
+#include "cli/agent/sent_records.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/verbs.h"
+#include "net/client/client.h"
+#include "net/reading/pause.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// Counts how far the records of each file are in the log.
+//
+// Thread-safe: one thread sends, and outcomes arrive on the client's thread. All records go to one
+// shard, in the order in which they were sent.
+class Delivery {
+ public:
+  // By the number of the file.
+  using Positions = std::unordered_map<std::uint32_t, std::uint64_t>;
+  struct State {
+    // Where records that positions() does not count may be. Empty before the first one is in the
+    // log.
+    std::optional<LogPlace> next;
+    // The last record that was acknowledged.
+    std::optional<AppendAck> last;
+    std::uint64_t acknowledged = 0;
+    std::uint64_t on_their_way = 0;
+    // Why a record is not in the log. None is sent after it.
+    std::optional<Error> failure;
+  };
+
+  void start() EXCLUDES(mutex_);
+  // Takes back the last start().
+  void withdraw() EXCLUDES(mutex_);
+  // As in FollowedRecord.
+  struct Sent {
+    std::uint32_t file = 0;
+    std::uint64_t position = 0;
+    bool is_ahead = false;
+  };
+  void finish(const Sent& sent, const Result<AppendAck>& outcome) EXCLUDES(mutex_);
+  [[nodiscard]] State state() EXCLUDES(mutex_);
+  // Records that were acknowledged since state() may count, too.
+  [[nodiscard]] Positions positions() EXCLUDES(mutex_);
+  // The file with this number has no more records.
+  void forget(std::uint32_t file) EXCLUDES(mutex_);
+  // Keeps only the number of acknowledged records. No record may be on its way.
+  void restart() EXCLUDES(mutex_);
+
+ private:
+  Mutex mutex_;
+  State state_ GUARDED_BY(mutex_);
+  Positions positions_ GUARDED_BY(mutex_);
+};
+
+void Delivery::start() {
+  const MutexLock lock(mutex_);
+  ++state_.on_their_way;
+}
+
+void Delivery::withdraw() {
+  const MutexLock lock(mutex_);
+  --state_.on_their_way;
+}
+
+void Delivery::finish(const Sent& sent, const Result<AppendAck>& outcome) {
+  const MutexLock lock(mutex_);
+  --state_.on_their_way;
+  if (!outcome) {
+    if (!state_.failure) state_.failure = outcome.error();
+    return;
+  }
+  ++state_.acknowledged;
+  state_.last = *outcome;
+  positions_[sent.file] = sent.position;
+  // Only the record itself says how far it is ahead.
+  if (sent.is_ahead) return;
+  state_.next = {.shard = outcome->shard.value(), .offset = outcome->offset.value() + 1};
+}
+
+Delivery::State Delivery::state() {
+  const MutexLock lock(mutex_);
+  return state_;
+}
+
+Delivery::Positions Delivery::positions() {
+  const MutexLock lock(mutex_);
+  return positions_;
+}
+
+void Delivery::forget(std::uint32_t file) {
+  const MutexLock lock(mutex_);
+  positions_.erase(file);
+}
+
+void Delivery::restart() {
+  const MutexLock lock(mutex_);
+  state_ = {.acknowledged = state_.acknowledged};
+  positions_.clear();
+}
+
+// The agent: reads the files and the journal, appends their records, and stores how far it came.
+//
+// Nothing blocks it for long, so that it notices rotations during an outage, too. Then it reads
+// nothing more, but keeps the files open. The state is stored before the first record of a file is
+// sent, and every second after that. Its positions count only acknowledged records. After a crash
+// it asks the log which later ones arrived.
+//
+// A restore, or a recovery from a lost quorum, can take acknowledged records away. The shard then
+// refuses the producer's next batch, or a periodic check finds the anchor missing. The agent
+// connects again and rewinds the files to the last records that the log has kept.
+class Follower {
+ public:
+  // `state` was loaded from `file`. All arguments but `state` outlive the object.
+  Follower(Session& session, const FollowOptions& options, const StateFile& file,
+           const FollowState& state);
+  Follower(const Follower&) = delete;
+  Follower& operator=(const Follower&) = delete;
+  // Closes the client.
+  ~Follower();
+
+  // Runs until SIGTERM or Ctrl-C, or with --once to the ends of the files.
+  [[nodiscard]] Outcome run();
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  [[nodiscard]] bool stops() const { return session_.interrupted.load(); }
+  // Fails only if waiting for a node does not help.
+  [[nodiscard]] Result<void> try_to_open_log();
+  // Finds or creates the stream, and skips what an earlier run has appended.
+  [[nodiscard]] Result<void> open_log();
+  [[nodiscard]] Result<void> skip_sent_records();
+  // The same without the state of that run.
+  [[nodiscard]] Result<void> find_lost_positions();
+  // Checks the anchors, and rewinds the files and the journal if the log has lost one.
+  [[nodiscard]] Result<void> check_anchors();
+  [[nodiscard]] Result<void> resend_lost(Client& client, const StreamDescription& stream,
+                                         const Anchor& lost);
+  // Reads again from the positions in `state`.
+  void rewind(const FollowState& state);
+  // True if the log may have lost acknowledged records. Never blocks, except after a failed append.
+  [[nodiscard]] bool suspects_loss(Clock::time_point now);
+  // Replaces the client and returns to the acknowledged positions, like a restart that keeps all
+  // files open.
+  [[nodiscard]] Result<void> reconnect();
+  [[nodiscard]] ClientOptions client_options() const;
+  // Fails no append after another one.
+  [[nodiscard]] Result<std::unique_ptr<Client>> connect_reader() const;
+  // Finds new files.
+  void look();
+  // Reads a piece of each file and of the journal. False if there was nothing to do.
+  [[nodiscard]] bool read(Clock::time_point now);
+  [[nodiscard]] bool read_files(Clock::time_point now);
+  void close_quiet_files(Clock::time_point now);
+  // False if the client has no room for all records.
+  [[nodiscard]] bool send();
+  [[nodiscard]] Outcome finish();
+  [[nodiscard]] FollowState snapshot();
+  void store();
+  void store_if_due(Clock::time_point now);
+  // Reports the start and the end of an outage.
+  void watch_outage(Clock::time_point now);
+  void tell_waiting(std::string_view reason);
+  void tell_resumed();
+
+  Session& session_;
+  const FollowOptions& options_;
+  const StateFile& state_file_;
+  // That of the session, or own_client_ after reconnect().
+  Client* client_;
+  std::unique_ptr<Client> own_client_;
+  // The id of the cluster when the log was opened.
+  std::string cluster_;
+  // From before the present client's first record, the oldest first.
+  std::vector<Anchor> anchors_;
+  // The periodic check; it uses client_.
+  std::future<bool> probe_;
+  Clock::time_point probe_at_;
+  std::vector<LogPlace> unsure_;
+  // Until the log was asked for them.
+  bool positions_lost_;
+  FileSet files_;
+  std::optional<JournalSet> journal_;
+  Delivery delivery_;
+  // Read, but not sent yet.
+  std::deque<FollowedRecord> records_;
+  std::string buffer_;
+  bool log_is_open_ = false;
+  // An append has failed, and a new client would not help.
+  bool failed_ = false;
+  // The files were looked at since they were read.
+  bool looked_ = false;
+  // Files were added or closed since the state was stored.
+  bool files_changed_ = false;
+  std::uint64_t stored_acknowledged_ = 0;
+  Clock::time_point stored_at_;
+  bool store_failed_ = false;
+
+  bool waiting_ = false;
+  std::uint64_t last_acknowledged_ = 0;
+  // The last acknowledgement, or the last time at which none was expected.
+  Clock::time_point quiet_since_;
+};
+
+constexpr std::chrono::milliseconds kLookEvery{100};
+// While the client has no room for more records.
+constexpr std::chrono::milliseconds kRetryEvery{10};
+constexpr std::chrono::milliseconds kStoreEvery{1000};
+// Shorter interruptions, such as a change of leader, are not reported.
+constexpr std::chrono::milliseconds kOutagePatience{2000};
+// How long the last records may take after SIGTERM. Those that take longer are read again.
+constexpr std::chrono::milliseconds kLastPatience{5000};
+// How often the agent checks that the log still has its last record.
+constexpr std::chrono::milliseconds kProbeEvery{5000};
+constexpr std::size_t kReadBytes = std::size_t{256} << 10;
+
+std::int64_t wall_ns() {
+  return std::chrono::duration_cast<std::chrono::nanoseconds>(
+             std::chrono::system_clock::now().time_since_epoch())
+      .count();
+}
+
+FileSet::PositionOf position_in(const Delivery::Positions& positions) {
+  return [&positions](std::uint32_t number) -> std::optional<std::uint64_t> {
+    const auto found = positions.find(number);
+    return found == positions.end() ? std::nullopt : std::optional(found->second);
+  };
+}
+
+// True if another cluster answers than `cluster`, or the log has lost the anchor. Errors count as
+// false. Nearly always it costs two small requests.
+bool has_changed(Client& client, const std::string& name, const std::string& cluster,
+                 const std::optional<Anchor>& anchor) {
+  const auto stat = client.stat();
+  if (!stat) return false;
+  if (stat->cluster_id != cluster) return true;
+  if (!anchor) return false;
+  const auto stream = client.describe_stream(name);
+  if (!stream || anchor->place.shard >= stream->shards.size()) return false;
+  const StreamDescription::Shard& shard = stream->shards[anchor->place.shard];
+  // The node that has answered may be behind, so a short shard proves nothing yet.
+  if (shard.unavailable || shard.next > Offset(anchor->place.offset)) return false;
+  return check_anchor(client, *stream, cluster, *anchor) == AnchorFate::kLost;
+}
+
+// Lets the process open as many files as it may. Returns how many log files it can have open beside
+// its connections and its own files.
+std::size_t log_files_max() {
+  constexpr rlim_t kOthersMax = 64;
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return kOthersMax;
+  const rlim_t before = std::exchange(limit.rlim_cur, limit.rlim_max);
+  if (::setrlimit(RLIMIT_NOFILE, &limit) != 0) limit.rlim_cur = before;
+  return limit.rlim_cur - std::min(kOthersMax, limit.rlim_cur / 2);
+}
+
+Follower::Follower(Session& session, const FollowOptions& options, const StateFile& file,
+                   const FollowState& state)
+    : session_(session),
+      options_(options),
+      state_file_(file),
+      client_(&session.client),
+      unsure_(state.unsure),
+      positions_lost_(!state.damage.empty()),
+      files_({.patterns = options.patterns,
+              .excluded = options.excluded,
+              .from_end = options.from_end,
+              .once = options.once,
+              .input = options.input,
+              .rule = options.rule,
+              .open_max = log_files_max()},
+             state, wall_ns(),
+             [&terminal = session.terminal](const std::string& text) { terminal.status(text); }),
+      buffer_(kReadBytes, '\0'),
+      quiet_since_(Clock::now()) {
+  if (state.anchor) anchors_.push_back(*state.anchor);
+  if (positions_lost_) {
+    session.terminal.status(state.damage + "; the positions are looked for in the log");
+  }
+  if (!options.journal) return;
+  journal_.emplace(
+      *options.journal, JournalSet::Start{.marks = state.journals, .from_end = options.from_end},
+      [&terminal = session.terminal](const std::string& text) { terminal.status(text); });
+}
+
+// Outcomes still arrive otherwise, and are counted here.
+Follower::~Follower() {
+  if (probe_.valid()) probe_.wait();
+  client_->close();
+}
+
+Outcome Follower::run() {
+  Clock::time_point look_at;
+  while (!stops()) {
+    const auto now = Clock::now();
+    if (now >= look_at) {
+      look();
+      // With thousands of files a look takes longer. It gets a tenth of the time.
+      const auto done = Clock::now();
+      look_at = done + std::max<Clock::duration>(kLookEvery, 9 * (done - now));
+    }
+    if (std::exchange(files_changed_, false)) store();
+    if (!log_is_open_) {
+      TRY(try_to_open_log());
+      // Meanwhile files may have been truncated.
+      if (!log_is_open_) static_cast<void>(read_files(now));
+      continue;
+    }
+    if (suspects_loss(now)) {
+      TRY(reconnect());
+      continue;
+    }
+    const bool busy = read(now);
+    const bool at_ends =
+        !busy && records_.empty() && !files_.is_crowded() && !files_.is_undecided();
+    if (failed_ || (options_.once && at_ends)) break;
+    watch_outage(now);
+    store_if_due(now);
+    if (!busy) pause_for(records_.empty() ? kLookEvery : kRetryEvery);
+  }
+  return finish();
+}
+
+void Follower::look() {
+  files_changed_ = files_.look(wall_ns()) || files_changed_;
+  if (journal_) files_changed_ = journal_->look(wall_ns()) || files_changed_;
+  looked_ = true;
+}
+
+bool Follower::read(Clock::time_point now) {
+  const bool in_journal = journal_ && send() && journal_->read(records_);
+  return read_files(now) || in_journal;
+}
+
+Result<void> Follower::try_to_open_log() {
+  auto opened = open_log();
+  log_is_open_ = opened.has_value();
+  if (opened) return {};
+  const Error& error = opened.error();
+  const bool passing = error.may_retry() || error.outcome_unknown();
+  if (options_.once || !passing) return opened;
+  tell_waiting(error.message());
+  return {};
+}
+
+Result<void> Follower::open_log() {
+  const AppendOptions append{.stream = options_.stream, .create = options_.create};
+  Session session{.client = *client_,
+                  .terminal = session_.terminal,
+                  .global = session_.global,
+                  .interrupted = session_.interrupted};
+  TRY(open_stream(session, append, {.stream = options_.stream}));
+  TRY_ASSIGN(stat, client_->stat());
+  cluster_ = std::move(stat.cluster_id);
+  if (!anchors_.empty()) TRY(check_anchors());
+  if (!unsure_.empty()) TRY(skip_sent_records());
+  if (positions_lost_) TRY(find_lost_positions());
+  TRY_ASSIGN(stream, client_->describe_stream(options_.stream));
+  probe_at_ = Clock::now() + kProbeEvery;
+  unsure_.clear();
+  for (const StreamDescription::Shard& shard : stream.shards) {
+    if (shard.unavailable) return std::unexpected(*shard.unavailable);
+    unsure_.push_back({.shard = shard.number.value(), .offset = shard.next.value()});
+  }
+  files_.tell_lost();
+  tell_resumed();
+  files_changed_ = true;
+  return {};
+}
+
+ClientOptions Follower::client_options() const {
+  ClientOptions options = session_.global.access.client();
+  options.connect_timeout = session_.global.timeout;
+  options.request_timeout = session_.global.timeout;
+  return options;
+}
+
+Result<std::unique_ptr<Client>> Follower::connect_reader() const {
+  return Client::connect(client_options());
+}
+
+bool Follower::suspects_loss(Clock::time_point now) {
+  if (const std::optional<Error> failure = delivery_.state().failure) {
+    const Errc code = failure->code();
+    // After a restore the stream may be missing, and a batch that was under way ends as unknown.
+    const bool suspect =
+        code == Errc::kOutOfSequence || code == Errc::kUnknownProducer ||
+        (!options_.once && has_changed(*client_, options_.stream, cluster_, snapshot().anchor));
+    failed_ = !suspect;
+    return suspect;
+  }
+  if (probe_.valid()) {
+    return probe_.wait_for(std::chrono::seconds(0)) == std::future_status::ready && probe_.get();
+  }
+  if (options_.once || now < probe_at_) return false;
+  probe_at_ = now + kProbeEvery;
+  probe_ = std::async(std::launch::async, has_changed, std::ref(*client_), options_.stream,
+                      cluster_, snapshot().anchor);
+  return false;
+}
+
+Result<void> Follower::reconnect() {
+  ClientOptions options = client_options();
+  configure_follow(options_, options);
+  TRY_ASSIGN(client, Client::connect(std::move(options)));
+  if (probe_.valid()) static_cast<void>(probe_.get());
+  client_->close();
+  own_client_ = std::move(client);
+  client_ = own_client_.get();
+  const FollowState state = snapshot();
+  // The first batch of a session is accepted by any log. So the older anchor may be lost although
+  // the newer one is there.
+  if (state.anchor) anchors_.push_back(*state.anchor);
+  unsure_ = state.unsure;
+  delivery_.restart();
+  rewind(state);
+  log_is_open_ = false;
+  return {};
+}
+
+void Follower::rewind(const FollowState& state) {
+  records_.clear();
+  std::unordered_map<std::string, std::uint64_t> positions;
+  for (const FileMark& mark : state.files) positions.emplace(mark.name, mark.position);
+  files_.rewind(positions);
+  if (!options_.journal) return;
+  journal_.emplace(
+      *options_.journal, JournalSet::Start{.marks = state.journals},
+      [&terminal = session_.terminal](const std::string& text) { terminal.status(text); });
+  files_changed_ = journal_->look(wall_ns()) || files_changed_;
+}
+
+Result<void> Follower::check_anchors() {
+  TRY_ASSIGN(client, connect_reader());
+  TRY_ASSIGN(stream, client->describe_stream(options_.stream));
+  for (const Anchor& anchor : std::vector(anchors_)) {
+    TRY_ASSIGN(fate, check_anchor(*client, stream, cluster_, anchor));
+    if (fate == AnchorFate::kLost) return resend_lost(*client, stream, anchor);
+    if (fate == AnchorFate::kPresent) continue;
+    session_.terminal.status(
+        fmt::format("stream '{}' was created again, and gets only new lines; to send all lines, "
+                    "stop the agent and remove the file with its positions",
+                    options_.stream));
+    anchors_.clear();
+    return {};
+  }
+  anchors_.erase(anchors_.begin(), anchors_.end() - 1);
+  anchors_.front().cluster = cluster_;
+  return {};
+}
+
+Result<void> Follower::resend_lost(Client& client, const StreamDescription& stream,
+                                   const Anchor& lost) {
+  FollowState state = snapshot();
+  std::set<std::string> names;
+  for (const FileMark& mark : state.files) {
+    if (mark.position > mark.start) names.insert(mark.name);
+  }
+  for (const JournalMark& mark : state.journals) {
+    if (mark.position > mark.start) names.insert(mark.name);
+  }
+  auto found = find_survivors(client, stream, lost, std::move(names));
+  const bool denied = !found && found.error().code() == Errc::kPermissionDenied;
+  if (!denied) TRY(found);
+  const Survivors kept = std::move(found).value_or(Survivors());
+  std::uint64_t bytes = 0;
+  std::uint64_t entries = 0;
+  for (FileMark& mark : state.files) {
+    const std::uint64_t at =
+        kept.resume_at(mark.name, {.start = mark.start,
+                                   .position = mark.position,
+                                   .active_ns = std::max(mark.found_ns, mark.written_ns)});
+    bytes += std::exchange(mark.position, at) - at;
+  }
+  for (JournalMark& mark : state.journals) {
+    const std::uint64_t at =
+        kept.resume_at(mark.name, {.start = mark.start,
+                                   .position = mark.position,
+                                   .active_ns = journal_ ? journal_->written_ns(mark.name) : 0});
+    entries += std::exchange(mark.position, at) - at;
+  }
+  rewind(state);
+  files_.skip_sent(kept.sent);
+  unsure_.clear();
+  anchors_.clear();
+  if (kept.newest) anchors_.emplace_back(*kept.newest).cluster = cluster_;
+  session_.terminal.status(fmt::format(
+      "stream '{}' {} lost acknowledged records, for example in a restore. The agent goes back by "
+      "{} bytes of files{}; lines that were deleted, truncated or compressed meanwhile cannot be "
+      "sent again{}",
+      options_.stream, denied ? "may have" : "has", bytes,
+      journal_ ? fmt::format(" and {} entries of the journal", entries) : "",
+      denied ? ". This user may not read the stream, so the lines that it has kept are repeated"
+             : ""));
+  return {};
+}
+
+Result<void> Follower::skip_sent_records() {
+  TRY_ASSIGN(client, connect_reader());
+  auto found = find_sent_records(*client, options_.stream, unsure_);
+  if (!found && found.error().code() == Errc::kPermissionDenied) {
+    session_.terminal.status(fmt::format(
+        "the last records before the interruption may be repeated: {}", found.error().message()));
+    return {};
+  }
+  TRY_ASSIGN(sent, std::move(found));
+  if (journal_) journal_->skip_sent(sent);
+  files_.skip_sent(sent);
+  return {};
+}
+
+Result<void> Follower::find_lost_positions() {
+  LostAgent agent{.stream = options_.stream, .has_journal = journal_.has_value()};
+  for (FileMark& mark : files_.marks([](std::uint32_t) { return std::nullopt; })) {
+    agent.paths.insert(std::move(mark.path));
+  }
+  for (const Field& field : options_.input.fields) {
+    if (field.name == "host") agent.host = field.value;
+  }
+  TRY_ASSIGN(client, connect_reader());
+  TRY_ASSIGN(last, find_last_places(*client, agent));
+  for (const FileMark& mark : last.files) agent.paths.erase(mark.path);
+  files_.recall(std::move(last.files));
+  files_.skip_sent(last.sent);
+  if (journal_) journal_->recall(last.sent);
+  positions_lost_ = false;
+  session_.terminal.status(
+      agent.paths.empty() ? "the positions were found in the log"
+                          : fmt::format("{} of the files have no recent record in the log, and are "
+                                        "read from their beginning",
+                                        agent.paths.size()));
+  return {};
+}
+
+bool Follower::read_files(Clock::time_point now) {
+  const bool looked = std::exchange(looked_, false);
+  const auto take = [this] { return log_is_open_ && send(); };
+  // Without room for records, files are only looked at.
+  if (!take() && !looked) return false;
+  const auto progress = files_.read(buffer_, now, records_, take);
+  files_changed_ = files_changed_ || progress.added;
+  return progress.busy;
+}
+
+bool Follower::send() {
+  while (!records_.empty()) {
+    const FollowedRecord& next = records_.front();
+    const Delivery::Sent sent{
+        .file = next.file, .position = next.position, .is_ahead = next.is_ahead};
+    delivery_.start();
+    const auto queued = client_->append(
+        options_.stream, next.record,
+        [this, sent](const Result<AppendAck>& outcome) { delivery_.finish(sent, outcome); });
+    if (!queued && queued.error().code() == Errc::kOverloaded) {
+      delivery_.withdraw();
+      return false;
+    }
+    if (!queued) delivery_.finish(sent, std::unexpected(queued.error()));
+    records_.pop_front();
+  }
+  return true;
+}
+
+Outcome Follower::finish() {
+  files_.end_records({.last_line = options_.once}, records_);
+  if (journal_) journal_->end_records(records_);
+  const auto until = Clock::now() + kLastPatience;
+  bool done = !log_is_open_;
+  while (!done && (options_.once || Clock::now() < until)) {
+    // Without once, the last records have a limited time.
+    done = send() && client_->flush_for(kLookEvery);
+  }
+  const Delivery::State state = delivery_.state();
+  if (log_is_open_ && records_.empty() && state.on_their_way == 0 && !state.failure) {
+    unsure_.clear();
+  }
+  store();
+  if (state.failure) {
+    return fail(state.failure->code(),
+                fmt::format("{}; start it again to continue behind the last record in the log",
+                            state.failure->message()));
+  }
+  session_.terminal.status(
+      fmt::format("{} appended to {}", counted_records(state.acknowledged), options_.stream));
+  return options_.once && files_.has_unread() ? ExitCode::kLocal : ExitCode::kOk;
+}
+
+FollowState Follower::snapshot() {
+  const Delivery::State state = delivery_.state();
+  const Delivery::Positions positions = delivery_.positions();
+  FollowState now{
+      .files = files_.marks(position_in(positions)), .unsure = unsure_, .looked_ns = wall_ns()};
+  if (journal_) now.journals = journal_->marks(position_in(positions));
+  if (state.next && !unsure_.empty()) now.unsure = {*state.next};
+  // Read after the positions, so that it covers every record that they count.
+  if (const std::optional<AppendAck> last = delivery_.state().last) {
+    now.anchor = {.cluster = cluster_,
+                  .stream = last->stream.value(),
+                  .place = {.shard = last->shard.value(), .offset = last->offset.value()},
+                  .time_us = last->append_time};
+  } else if (!anchors_.empty()) {
+    now.anchor = anchors_.back();
+  }
+  return now;
+}
+
+void Follower::store() {
+  if (positions_lost_) return;
+  stored_acknowledged_ = delivery_.state().acknowledged;
+  const FollowState stored = snapshot();
+  stored_at_ = Clock::now();
+  const auto done = state_file_.store(stored);
+  if (!done && !store_failed_) {
+    session_.terminal.status(
+        fmt::format("the positions are not stored: {}; records may be repeated after a restart",
+                    done.error().message()));
+  }
+  store_failed_ = !done;
+}
+
+void Follower::close_quiet_files(Clock::time_point now) {
+  // Their last lines may have no newline.
+  if (options_.once && files_.is_crowded()) files_.end_records({.last_line = true}, records_);
+  const Delivery::Positions positions = delivery_.positions();
+  for (const std::uint32_t number : files_.close_quiet(now, position_in(positions))) {
+    delivery_.forget(number);
+  }
+}
+
+void Follower::store_if_due(Clock::time_point now) {
+  const bool is_due = now - stored_at_ >= kStoreEvery;
+  if (is_due || files_.is_crowded()) close_quiet_files(now);
+  if (is_due && (delivery_.state().acknowledged != stored_acknowledged_ || store_failed_)) store();
+}
+
+void Follower::watch_outage(Clock::time_point now) {
+  const Delivery::State state = delivery_.state();
+  const bool advances = state.acknowledged != last_acknowledged_;
+  if (advances) tell_resumed();
+  if (advances || state.on_their_way == 0) {
+    last_acknowledged_ = state.acknowledged;
+    quiet_since_ = now;
+    return;
+  }
+  if (waiting_ || now - quiet_since_ < kOutagePatience) return;
+  if (const auto trouble = client_->append_trouble()) tell_waiting(trouble->message());
+}
+
+void Follower::tell_waiting(std::string_view reason) {
+  if (!std::exchange(waiting_, true)) {
+    session_.terminal.status(fmt::format("follow waits, and keeps the files open: {}", reason));
+  }
+}
+
+void Follower::tell_resumed() {
+  if (std::exchange(waiting_, false)) session_.terminal.status("records are appended again");
+}
+
+}  // namespace
+
+// Without --once, an outage only delays the agent.
+void configure_follow(const FollowOptions& follow, ClientOptions& options) {
+  // The files are the buffer.
+  constexpr std::size_t kAppendBufferBytes = std::size_t{16} << 20;
+  constexpr std::chrono::milliseconds kRequestTimeout{2000};
+  options.compression = follow.compression;
+  options.buffer_bytes_max = kAppendBufferBytes;
+  options.stop_at_failure = true;
+  options.stop_at_lost_session = true;
+  if (follow.once) return;
+  options.append_deadline = kForever;
+  options.wait_while_halted = true;
+  options.connect_later = true;
+  options.request_timeout = std::min(options.request_timeout, kRequestTimeout);
+}
+
+Outcome run_follow(Session& session, const FollowOptions& options) {
+  if (options.journal) TRY(check_journal(options));
+  std::string path = options.state_file;
+  if (path.empty()) {
+    TRY_ASSIGN(usual, default_state_path(options.stream));
+    path = std::move(usual);
+  }
+  TRY_ASSIGN(file, StateFile::open(std::move(path)));
+  TRY_ASSIGN(state, file.load());
+  return Follower(session, options, file, state).run();
+}
+
+}  // namespace lignum::cli

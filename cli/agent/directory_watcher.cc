@@ -1,0 +1,247 @@
+#include "cli/agent/directory_watcher.h"
+
+#include <fnmatch.h>
+#include <glob.h>
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <chrono>
+#include <cstddef>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "cli/agent/log_file.h"
+#include "net/reading/pause.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::string_view kAnyFolders = "/**";
+
+// The path as a pattern that finds nothing else.
+std::string literal(std::string_view path) {
+  std::string pattern;
+  for (const char c : path) {
+    if (std::string_view(R"(*?[]{},\)").contains(c)) pattern += '\\';
+    pattern += c;
+  }
+  return pattern;
+}
+
+// Where "/**" stands as a whole part of the path.
+std::size_t find_any_folders(std::string_view pattern) {
+  std::size_t at = pattern.find(kAnyFolders);
+  while (at != std::string_view::npos) {
+    const std::size_t end = at + kAnyFolders.size();
+    if (end == pattern.size() || pattern[end] == '/') break;
+    at = pattern.find(kAnyFolders, end);
+  }
+  return at;
+}
+
+void find(const std::string& pattern, std::vector<std::string>& paths) {
+  glob_t found{};
+  if (::glob(pattern.c_str(), GLOB_BRACE, nullptr, &found) == 0) {
+    paths.insert(paths.end(), found.gl_pathv, found.gl_pathv + found.gl_pathc);
+  }
+  ::globfree(&found);
+}
+
+}  // namespace
+
+std::vector<std::string> find_files(const std::string& pattern) {
+  std::vector<std::string> paths;
+  const std::size_t at = find_any_folders(pattern);
+  if (at == std::string::npos) {
+    find(pattern, paths);
+    return paths;
+  }
+  std::string rest = pattern.substr(at + kAnyFolders.size());
+  if (rest.empty()) rest = "/*";
+  std::vector<std::string> folders;
+  find(pattern.substr(0, at) + "/", folders);
+  for (std::size_t i = 0; i < folders.size(); ++i) {
+    std::error_code error;
+    // Links to folders are not followed: they may lead back.
+    for (fs::directory_iterator next(folders[i], error), end; !error && next != end;
+         next.increment(error)) {
+      const fs::path& path = next->path();
+      std::error_code ignored;
+      if (next->is_symlink(ignored) || !next->is_directory(ignored)) continue;
+      if (!path.filename().native().starts_with('.')) folders.push_back(path);
+    }
+  }
+  std::ranges::sort(folders);
+  for (const std::string& folder : folders) {
+    const std::string_view name(folder);
+    const std::string in = literal(name.substr(0, name.size() - (name.ends_with('/') ? 1 : 0)));
+    for (std::string& path : find_files(in + rest)) paths.push_back(std::move(path));
+  }
+  return paths;
+}
+
+bool is_excluded(const std::string& path, const std::string& pattern) {
+  const bool whole = pattern.contains('/');
+  return ::fnmatch(pattern.c_str(), whole ? path.c_str() : fs::path(path).filename().c_str(), 0) ==
+         0;
+}
+
+namespace {
+
+namespace fs = std::filesystem;
+
+// A rotation renames a few files. A folder that changes all the time is taken as it is.
+constexpr int kAttemptsMax = 20;
+constexpr std::size_t kFoldersMax = 1000;
+// Two changes within one tick of the kernel's clock leave the same time on a folder.
+constexpr std::chrono::milliseconds kTick{10};
+
+// Where the file is that a symbolic link leads to.
+fs::path real_path(const std::string& path) {
+  std::error_code error;
+  fs::path real = fs::canonical(path, error);
+  return error ? fs::path(path) : real;
+}
+
+// True for what a rotation adds to a name, with the separator: .1, .old, -20261123, _2026-11-23.
+bool is_rotation(std::string_view added) {
+  static constexpr std::array<std::string_view, 5> kWords = {".old", ".bak", ".prev", ".save",
+                                                             ".last"};
+  if (std::ranges::find(kWords, added) != kWords.end()) return true;
+  const std::string_view rest = added.substr(std::min<std::size_t>(1, added.size()));
+  const auto digits =
+      std::ranges::find_if_not(rest, [](unsigned char c) { return std::isdigit(c) != 0; }) -
+      rest.begin();
+  if (added.starts_with('.')) return digits > 0;
+  // A year, or a time in seconds.
+  return (added.starts_with('-') || added.starts_with('_')) && digits >= 4;
+}
+
+}  // namespace
+
+bool is_compressed(std::string_view path) {
+  static constexpr std::array<std::string_view, 9> kEndings = {
+      ".gz", ".xz", ".bz2", ".zst", ".lz4", ".Z", ".zip", ".lzma", ".br"};
+  return std::ranges::any_of(kEndings, [&](auto ending) { return path.ends_with(ending); });
+}
+
+bool is_rotated_name(const fs::path& path, const fs::path& other) {
+  if (other.parent_path() != path.parent_path()) return false;
+  const std::string name = path.filename();
+  const std::string other_name = other.filename();
+  if (other_name.size() <= name.size()) return false;
+  const std::string_view added(other_name);
+  if (added.starts_with(name)) return is_rotation(added.substr(name.size()));
+  const std::string stem = path.stem();
+  const std::string ending = path.extension();
+  if (ending.empty() || !added.starts_with(stem) || !added.ends_with(ending)) return false;
+  return is_rotation(added.substr(
+      stem.size(), added.size() - std::min(added.size(), stem.size() + ending.size())));
+}
+
+std::vector<std::string> paths_before_rotation(const fs::path& rotated) {
+  const std::string name = rotated.filename();
+  std::vector<std::string> paths;
+  for (std::size_t at = name.find_first_of(".-_", 1); at != std::string::npos;
+       at = name.find_first_of(".-_", at + 1)) {
+    for (const std::string& ending : {std::string(), rotated.extension().string()}) {
+      fs::path path = rotated.parent_path() / (name.substr(0, at) + ending);
+      if (is_rotated_name(path, rotated)) paths.push_back(std::move(path));
+    }
+  }
+  return paths;
+}
+
+Folders::Folder& Folders::list(const fs::path& path) {
+  if (folders_.size() >= kFoldersMax) folders_.clear();
+  Folder& folder = folders_[path];
+  std::error_code error;
+  const auto changed_at = fs::last_write_time(path, error);
+  if (!folder.stale && folder.changed_at == changed_at) return folder;
+  folder = {.changed_at = changed_at, .names = {}, .numbers = {}, .stale = false};
+  if (error) return folder;
+  for (fs::directory_iterator at(path, error), end; !error && at != end; at.increment(error)) {
+    folder.names.push_back(at->path().filename());
+  }
+  std::ranges::sort(folder.names);
+  folder.stale = fs::file_time_type::clock::now() - changed_at < kTick;
+  return folder;
+}
+
+bool Folders::is_current(const fs::path& path, const Folder& folder) {
+  std::error_code error;
+  return !folder.stale && fs::last_write_time(path, error) == folder.changed_at;
+}
+
+bool Folders::open_rotated(const fs::path& path, const IsWanted& is_wanted,
+                           std::vector<Found>& found) {
+  const Folder& folder = list(path.parent_path());
+  const std::string stem = path.stem();
+  found.clear();
+  for (auto name = std::ranges::lower_bound(folder.names, stem);
+       name != folder.names.end() && name->starts_with(stem); ++name) {
+    fs::path other = path.parent_path() / *name;
+    if (!is_rotated_name(path, other) || is_compressed(*name)) continue;
+    const auto facts = facts_of(other);
+    if (!facts || !is_wanted(*facts)) continue;
+    // A rotation may have renamed it since it was opened under the name before.
+    const auto is_same = [&](const Found& earlier) { return earlier.facts.id == facts->id; };
+    if (std::ranges::any_of(found, is_same)) continue;
+    auto file = LogFile::open(other);
+    if (!file) continue;
+    const FileFacts opened = file->facts();
+    if (opened.id != facts->id) return false;
+    found.push_back({.path = std::move(other),
+                     .file = *std::move(file),
+                     .facts = opened,
+                     .is_certain = name->starts_with(path.filename().native())});
+  }
+  return is_current(path.parent_path(), folder);
+}
+
+std::vector<Folders::Found> Folders::rotated(const std::string& path, const IsWanted& is_wanted) {
+  const fs::path real = real_path(path);
+  std::vector<Found> found;
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    if (open_rotated(real, is_wanted, found)) break;
+    pause_for(std::chrono::milliseconds(1));
+  }
+  return found;
+}
+
+void Folders::number(const fs::path& path, Folder& folder) {
+  for (const std::string& name : folder.names) {
+    if (const auto facts = facts_of(path / name)) folder.numbers[facts->id.inode] = name;
+  }
+}
+
+std::optional<Folders::Found> Folders::numbered(const std::string& path, const FileId& id) {
+  const fs::path parent = real_path(path).parent_path();
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    Folder& folder = list(parent);
+    if (folder.numbers.empty()) number(parent, folder);
+    const auto name = folder.numbers.find(id.inode);
+    if (name != folder.numbers.end()) {
+      fs::path other = parent / name->second;
+      auto file = LogFile::open(other);
+      const FileFacts facts = file ? file->facts() : FileFacts{};
+      if (file && may_be_same(facts.id, id)) {
+        return Found{.path = std::move(other), .file = *std::move(file), .facts = facts};
+      }
+    }
+    if (is_current(parent, folder)) return std::nullopt;
+    pause_for(std::chrono::milliseconds(1));
+  }
+  return std::nullopt;
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,281 @@
+#include "cli/agent/follow_state.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/parse.hpp>
+#include <boost/json/parse_options.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
+#include <boost/system/error_code.hpp>
+#include <cerrno>
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "cli/agent/log_file.h"
+#include "cli/config/text_file.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace json = boost::json;
+
+constexpr std::uint64_t kStateVersion = 1;
+constexpr std::size_t kStateBytesMax = std::size_t{64} << 20;
+constexpr std::uint64_t kHeadBytes = FileTrace::kPartBytes;
+
+// Reads the members of an object, and remembers whether one was missing or of another type.
+class Members {
+ public:
+  explicit Members(const json::value& value) : object_(value.if_object()) {}
+
+  template <class Number = std::uint64_t>
+  Number number(std::string_view name) {
+    const json::value* value = find(name);
+    boost::system::error_code error;
+    const Number number = value == nullptr ? 0 : value->to_number<Number>(error);
+    if (value == nullptr || error) whole_ = false;
+    return number;
+  }
+  std::string text(std::string_view name) {
+    const json::value* value = find(name);
+    const json::string* text = value == nullptr ? nullptr : value->if_string();
+    if (text == nullptr) whole_ = false;
+    return text == nullptr ? std::string() : std::string(text->data(), text->size());
+  }
+  const json::array& list(std::string_view name) {
+    static const json::array kNone;
+    const json::value* value = find(name);
+    const json::array* list = value == nullptr ? nullptr : value->if_array();
+    if (list == nullptr) whole_ = false;
+    return list == nullptr ? kNone : *list;
+  }
+  [[nodiscard]] bool has(std::string_view name) const { return find(name) != nullptr; }
+  [[nodiscard]] bool whole() const { return whole_ && object_ != nullptr; }
+
+ private:
+  const json::value* find(std::string_view name) const {
+    return object_ == nullptr ? nullptr : object_->if_contains({name.data(), name.size()});
+  }
+  const json::object* object_;
+  bool whole_ = true;
+};
+
+// Versions without "seen_bytes", "tail_hash", "read_bytes" and "read_hash" read this, too.
+json::object file_object(const FileMark& file) {
+  json::object object = {{"path", file.path},
+                         {"position", file.position},
+                         {"name", file.name},
+                         {"device", file.id.device},
+                         {"inode", file.id.inode},
+                         {"born_ns", file.id.born_ns},
+                         {"seen_bytes", file.trace.end},
+                         {"tail_hash", file.trace.tail},
+                         {"read_bytes", file.prefix.end},
+                         {"read_hash", file.prefix.hash},
+                         {"found_ns", file.found_ns},
+                         {"seen_ns", file.seen_ns},
+                         {"written_ns", file.written_ns},
+                         {"start", file.start}};
+  const bool has_head = file.trace.head.has_value();
+  object["head_bytes"] = has_head ? std::min(file.trace.end, kHeadBytes) : 0;
+  object["head_hash"] = file.trace.head.value_or(0);
+  return object;
+}
+
+FileTrace trace_of(Members& file) {
+  const auto head_bytes = file.number("head_bytes");
+  const auto head = file.number("head_hash");
+  // What was known of a file was its head.
+  if (!file.has("seen_bytes")) {
+    return {.end = head_bytes, .head = head, .tail = static_cast<std::uint32_t>(head)};
+  }
+  return {.end = file.number("seen_bytes"),
+          .head = head_bytes > 0 ? std::optional(head) : std::nullopt,
+          .tail = file.number<std::uint32_t>("tail_hash")};
+}
+
+FilePrefix prefix_of(Members& file) {
+  if (!file.has("read_bytes")) return {};
+  return {.end = file.number("read_bytes"), .hash = file.number("read_hash")};
+}
+
+FileMark mark_of(Members& file) {
+  const auto number_if_there = [&](std::string_view name) {
+    return file.has(name) ? file.number<std::int64_t>(name) : 0;
+  };
+  return {.name = file.text("name"),
+          .path = file.text("path"),
+          .id = {.device = file.number("device"),
+                 .inode = file.number("inode"),
+                 .born_ns = number_if_there("born_ns")},
+          .trace = trace_of(file),
+          .prefix = prefix_of(file),
+          .position = file.number("position"),
+          .found_ns = number_if_there("found_ns"),
+          .seen_ns = file.number<std::int64_t>("seen_ns"),
+          .written_ns = file.number<std::int64_t>("written_ns"),
+          .start = static_cast<std::uint64_t>(number_if_there("start"))};
+}
+
+json::object journal_object(const JournalMark& journal) {
+  return {{"id", journal.id},
+          {"position", journal.position},
+          {"name", journal.name},
+          {"seen_ns", journal.seen_ns},
+          {"start", journal.start}};
+}
+
+json::object anchor_object(const Anchor& anchor) {
+  return {{"cluster", anchor.cluster},
+          {"stream", anchor.stream},
+          {"shard", anchor.place.shard},
+          {"offset", anchor.place.offset},
+          {"time_us", anchor.time_us}};
+}
+
+Anchor anchor_of(Members& anchor) {
+  return {
+      .cluster = anchor.text("cluster"),
+      .stream = anchor.number("stream"),
+      .place = {.shard = anchor.number<std::uint32_t>("shard"), .offset = anchor.number("offset")},
+      .time_us = anchor.number<std::int64_t>("time_us")};
+}
+
+}  // namespace
+
+std::string state_text(const FollowState& state) {
+  json::array files;
+  for (const FileMark& file : state.files) files.push_back(file_object(file));
+  json::array unsure;
+  for (const LogPlace& place : state.unsure) {
+    unsure.push_back(json::object{{"shard", place.shard}, {"offset", place.offset}});
+  }
+  json::object whole = {{"version", kStateVersion},
+                        {"looked_ns", state.looked_ns},
+                        {"unsure", std::move(unsure)},
+                        {"files", std::move(files)}};
+  if (!state.journals.empty()) {
+    json::array& journals = whole["journals"].emplace_array();
+    for (const JournalMark& journal : state.journals) journals.push_back(journal_object(journal));
+  }
+  if (state.anchor) whole["anchor"] = anchor_object(*state.anchor);
+  return json::serialize(whole) + "\n";
+}
+
+Result<FollowState> parse_state(std::string_view text) {
+  boost::system::error_code error;
+  const json::value parsed = json::parse(json::string_view(text.data(), text.size()), error, {},
+                                         {.allow_invalid_utf8 = true});
+  if (error) return fail(Errc::kCorrupt, "it is not JSON: " + error.message());
+  Members whole(parsed);
+  if (const auto version = whole.number("version"); whole.whole() && version != kStateVersion) {
+    return fail(Errc::kCorrupt, fmt::format("it has the unknown version {}", version));
+  }
+  FollowState state;
+  state.looked_ns = whole.number<std::int64_t>("looked_ns");
+  bool complete = true;
+  for (const json::value& value : whole.list("unsure")) {
+    Members place(value);
+    state.unsure.push_back(
+        {.shard = place.number<std::uint32_t>("shard"), .offset = place.number("offset")});
+    complete = complete && place.whole();
+  }
+  for (const json::value& value : whole.list("files")) {
+    Members file(value);
+    state.files.push_back(mark_of(file));
+    complete = complete && file.whole();
+  }
+  if (whole.has("journals")) {
+    for (const json::value& value : whole.list("journals")) {
+      Members journal(value);
+      state.journals.push_back({.name = journal.text("name"),
+                                .id = journal.text("id"),
+                                .position = journal.number("position"),
+                                .seen_ns = journal.number<std::int64_t>("seen_ns"),
+                                .start = journal.number("start")});
+      complete = complete && journal.whole();
+    }
+  }
+  if (whole.has("anchor")) {
+    Members anchor(parsed.at("anchor"));
+    state.anchor = anchor_of(anchor);
+    complete = complete && anchor.whole();
+  }
+  if (!whole.whole() || !complete) return fail(Errc::kCorrupt, "a member is missing or wrong");
+  return state;
+}
+
+Result<StateFile> StateFile::open(std::string path) {
+  std::error_code ignored;
+  const std::filesystem::path folder = std::filesystem::path(path).parent_path();
+  if (!folder.empty()) std::filesystem::create_directories(folder, ignored);
+  const std::string lock_path = path + ".lock";
+  const int lock = ::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  if (lock < 0) {
+    return fail(Errc::kIo,
+                fmt::format("cannot write the positions to '{}': {}; choose a file with --state",
+                            path, std::generic_category().message(errno)));
+  }
+  StateFile file(std::move(path), lock);
+  if (::flock(lock, LOCK_EX | LOCK_NB) != 0) {
+    return fail(Errc::kLocked, fmt::format("another 'logctl follow' uses the positions in '{}'; "
+                                           "choose a file for each with --state",
+                                           file.path_));
+  }
+  return file;
+}
+
+StateFile::StateFile(StateFile&& other) noexcept
+    : path_(std::move(other.path_)), lock_(std::exchange(other.lock_, -1)) {}
+
+StateFile::~StateFile() {
+  if (lock_ >= 0) ::close(lock_);
+}
+
+Result<FollowState> StateFile::load() const {
+  TRY_ASSIGN(text, read_text_file(path_, kStateBytesMax));
+  if (!text) return FollowState();
+  auto state = parse_state(*text);
+  if (state) return state;
+  return FollowState{.damage = fmt::format("'{}' is damaged: {}", path_, state.error().message())};
+}
+
+Result<void> StateFile::store(const FollowState& state) const {
+  return replace_text_file(path_, state_text(state));
+}
+
+Result<std::string> default_state_path(std::string_view stream) {
+  const auto variable = [](const char* name) {
+    const char* const value = std::getenv(name);
+    return value == nullptr ? std::string() : std::string(value);
+  };
+  std::string folder = variable("STATE_DIRECTORY");
+  if (folder.empty() && !variable("XDG_STATE_HOME").empty()) {
+    folder = variable("XDG_STATE_HOME") + "/logctl";
+  }
+  if (folder.empty() && !variable("HOME").empty()) {
+    folder = variable("HOME") + "/.local/state/logctl";
+  }
+  if (folder.empty()) {
+    return fail(Errc::kInvalidArgument,
+                "HOME is not set; name a file for the positions with --state");
+  }
+  return fmt::format("{}/follow-{}.json", folder, stream);
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,357 @@
+#include "cli/agent/followed_file.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <limits>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "cli/agent/follow_state.h"
+#include "cli/agent/log_file.h"
+#include "cli/input/multiline.h"
+#include "cli/input/record_lines.h"
+#include "net/client/client.h"
+#include "net/intake/item_reader.h"
+#include "net/intake/record_input.h"
+#include "net/records/container_line.h"
+#include "raft/base/check.h"
+#include "storage/format/utf8.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr std::string_view kHole("\0\0\0\0\0\0\0\0", 8);
+
+}  // namespace
+
+void LineCutter::add(std::string_view bytes) {
+  buffer_.erase(0, used_);
+  searched_ -= used_;
+  used_ = 0;
+  buffer_ += bytes;
+}
+
+void LineCutter::drop(std::size_t bytes) {
+  used_ += bytes;
+  begin_ += bytes;
+  searched_ = std::max(searched_, used_);
+}
+
+void LineCutter::skip_nul_bytes() {
+  const std::string_view rest = std::string_view(buffer_).substr(used_);
+  if (!after_nul_ && !rest.starts_with(kHole)) return;
+  const std::size_t bytes = std::min(rest.find_first_not_of('\0'), rest.size());
+  drop(bytes);
+  after_nul_ = bytes == rest.size();
+  // A line of NUL bytes only is no line.
+  if (!after_nul_ && rest[bytes] == '\n') drop(1);
+}
+
+LineCutter::Line LineCutter::take(std::size_t bytes, std::size_t delimiter_bytes) {
+  std::string_view text = std::string_view(buffer_).substr(used_, bytes);
+  if (delimiter_bytes > 0 && !options_.raw && text.ends_with('\r')) text.remove_suffix(1);
+  const std::uint64_t begin = begin_;
+  if (begin == 0 && !options_.raw && text.starts_with(kByteOrderMark)) {
+    text.remove_prefix(kByteOrderMark.size());
+  }
+  drop(bytes + delimiter_bytes);
+  piece_of_.reset();
+  return {.text = text, .begin = begin, .next = begin_};
+}
+
+std::optional<LineCutter::Line> LineCutter::next() {
+  skip_nul_bytes();
+  const std::string_view buffer = buffer_;
+  const std::size_t newline = buffer.find('\n', searched_);
+  const std::size_t end = std::min(newline, buffer.size());
+  const std::size_t hole = buffer.substr(0, end).find(kHole, searched_);
+  if (hole != std::string_view::npos) return take(hole - used_, 0);
+  if (newline != std::string_view::npos) return take(end - used_, 1);
+  // A hole may begin in the last bytes.
+  searched_ = std::max(used_, end - std::min(end, kHole.size() - 1));
+  if (end - used_ <= kLineBytesMax) return std::nullopt;
+  const std::uint64_t begin = piece_of_.value_or(begin_);
+  Line piece = take(utf8_boundary(buffer.substr(used_), kLineBytesMax), 0);
+  piece.next = begin;
+  piece.continues = true;
+  piece_of_ = begin;
+  return piece;
+}
+
+std::optional<LineCutter::Line> LineCutter::rest() {
+  if (!holds()) return std::nullopt;
+  return take(buffer_.size() - used_, 0);
+}
+
+namespace {
+
+// Programs of Windows begin a file with it.
+constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
+
+std::string position_text(std::string_view name, const FilePosition& position) {
+  std::string text = fmt::format("{}:{}", name, position.position);
+  if (position.tail) text += fmt::format("/{:08x}", *position.tail);
+  for (std::size_t i = 0; i < position.ends.size(); ++i) {
+    if (position.ends.at(i) > position.position)
+      text += fmt::format(":{}:{}", i, position.ends.at(i));
+  }
+  return text;
+}
+
+// Takes a number after this sign from the front of `text`.
+std::optional<std::uint64_t> take_number(std::string_view& text, char sign = ':', int base = 10) {
+  std::uint64_t number = 0;
+  if (!text.starts_with(sign)) return std::nullopt;
+  const char* const end = text.data() + text.size();
+  const auto [rest, error] = std::from_chars(text.data() + 1, end, number, base);
+  if (error != std::errc{}) return std::nullopt;
+  text = {rest, end};
+  return number;
+}
+
+// As long as the longest one: records have room for it.
+std::string longest_position(std::string_view name) {
+  constexpr std::uint64_t kMost = std::numeric_limits<std::uint64_t>::max();
+  return position_text(name, {.position = kMost - 1, .tail = 0, .ends = {kMost}});
+}
+
+intake::InputOptions with_file(intake::InputOptions input, const FileMark& mark,
+                               const std::string& position) {
+  input.fields.push_back({.name = std::string(kFileField), .value = mark.path});
+  input.fields.push_back({.name = std::string(kPositionField), .value = position});
+  const auto add = [&input](std::string_view name, std::string_view value) {
+    if (std::ranges::find(input.fields, name, &Field::name) != input.fields.end()) return;
+    input.fields.push_back({.name = std::string(name), .value = std::string(value)});
+  };
+  if (const auto place = records::container_of(mark.path)) {
+    add("namespace", place->space);
+    add("pod", place->pod);
+    add("container", place->container);
+  }
+  return input;
+}
+
+bool is_blank(std::string_view text) {
+  return text.find_first_not_of(" \t\r") == std::string_view::npos;
+}
+
+}  // namespace
+
+std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
+    std::string_view text) {
+  const std::string_view name = text.substr(0, text.find(':'));
+  text.remove_prefix(name.size());
+  const auto position = take_number(text);
+  if (!position) return std::nullopt;
+  FilePosition found{.position = *position};
+  if (const auto tail = take_number(text, '/', 16)) found.tail = static_cast<std::uint32_t>(*tail);
+  if (!text.empty()) {
+    const auto output = take_number(text);
+    const auto end = take_number(text);
+    if (!output || !end || !text.empty() || *output >= found.ends.size()) return std::nullopt;
+    found.ends.at(*output) = *end;
+  }
+  return std::pair(name, found);
+}
+
+FollowedFile::FollowedFile(std::uint32_t number, FileMark mark, LogFile file,
+                           intake::InputOptions input, const JoinRule& rule)
+    : number_(number),
+      mark_(std::move(mark)),
+      file_(std::move(file)),
+      reserved_position_(longest_position(mark_.name)),
+      input_(with_file(std::move(input), mark_, reserved_position_)),
+      intake_(input_, mark_.name),
+      cutter_(mark_.position, {.raw = input_.raw}),
+      lines_(rule),
+      record_begin_(mark_.position),
+      seen_ns_(mark_.seen_ns),
+      grown_at_(Clock::now()),
+      content_(file_.content()) {}
+
+bool FollowedFile::begins() {
+  if (mark_.trace.end > 0) return false;
+  const bool was_written = file_.facts().changed_ns + kClockLagNs >= mark_.seen_ns;
+  mark_.trace = file_.present_trace(0);
+  content_ = file_.content();
+  return was_written || mark_.trace.end > 0;
+}
+
+bool FollowedFile::holds_prefix(const FileFacts& facts, Clock::time_point now) {
+  // A quiet file is compared as a whole, one that always grows only by its trace: this reads no
+  // more than a MiB per second.
+  constexpr std::uint64_t kBytesPerMs = 1 << 10;
+  const std::chrono::milliseconds pause(mark_.prefix.end / kBytesPerMs);
+  if (facts.written_ns == mark_.written_ns) return true;
+  if (compared_at_ && now - *compared_at_ < pause) return true;
+  compared_at_ = now;
+  return file_.holds(mark_.prefix);
+}
+
+bool FollowedFile::is_intact(const FileFacts& facts, std::size_t got, Clock::time_point now) {
+  const FileTrace present = file_.present_trace(read_to() + got);
+  // Looked at last: everything before is of the content that had this trace.
+  if (facts.bytes < std::max(read_to(), mark_.trace.end) || !file_.holds(mark_.trace)) return false;
+  if (!holds_prefix(facts, now)) return false;
+  if (present.end >= mark_.trace.end) mark_.trace = present;
+  mark_.written_ns = facts.written_ns;
+  mark_.seen_ns = seen_ns_;
+  return true;
+}
+
+std::size_t FollowedFile::read_next(std::span<char> buffer) const {
+  std::size_t got = file_.read(read_to(), buffer);
+  if (got == 0 || buffer[got - 1] != '\0' || file_.has_data_after(read_to() + got)) return got;
+  // Room that a program has reserved, and fills later.
+  while (got > 0 && buffer[got - 1] == '\0') --got;
+  return got;
+}
+
+void FollowedFile::add_bytes(std::string_view bytes, Clock::time_point now,
+                             std::deque<FollowedRecord>& records) {
+  constexpr std::int64_t kNsPerMs = 1'000'000;
+  grown_at_ = now;
+  compared_at_ = now;
+  prefix_.add_from(file_, read_to());
+  prefix_.add(bytes);
+  mark_.prefix = prefix_.value();
+  if (read_to() == 0 && bytes.starts_with(kUtf8Mark)) {
+    skip_to({.position = kUtf8Mark.size()});
+    bytes.remove_prefix(kUtf8Mark.size());
+  }
+  cutter_.add(bytes);
+  age_ = {.is_new = caught_up_at_ && now - *caught_up_at_ < kNewFor,
+          .latest = last_facts_.written_ns / kNsPerMs};
+  add_lines(now, records);
+  if (read_to() >= last_facts_.bytes) caught_up_at_ = now;
+}
+
+FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_point now,
+                                          std::deque<FollowedRecord>& records) {
+  if (!first_read_at_) first_read_at_ = now;
+  if (content_ != FileContent::kText) {
+    at_end_ = true;
+    return Progress::kAtEnd;
+  }
+  const FileFacts facts = file_.facts();
+  if (facts.bytes != last_facts_.bytes || facts.written_ns != last_facts_.written_ns) {
+    at_end_ = false;
+  }
+  if (!at_end_) {
+    const std::size_t got = read_next(buffer);
+    if (!is_intact(facts, got, now)) return Progress::kReplaced;
+    last_facts_ = facts;
+    at_end_ = got == 0 && !buffer.empty();
+    if (got > 0) {
+      add_bytes({buffer.data(), got}, now, records);
+      return Progress::kRead;
+    }
+  }
+  if (buffer.empty()) return Progress::kAtEnd;
+  caught_up_at_ = now;
+  mark_.seen_ns = seen_ns_;
+  if (now - grown_at_ >= kLineEndsAfter) end_record({.last_line = true}, records);
+  lines_.end_quiet(now);
+  take_joined(records);
+  return Progress::kAtEnd;
+}
+
+void FollowedFile::add_lines(Clock::time_point now, std::deque<FollowedRecord>& records) {
+  while (const auto line = cutter_.next()) {
+    if (line->continues || in_pieces_) {
+      lines_.end({.parts = true});
+      take_joined(records);
+      in_pieces_ = line->continues;
+      add_record({.text = line->text, .continues = line->continues, .age = age_},
+                 {.position = line->next}, records);
+      continue;
+    }
+    lines_.add(
+        {.text = std::string(line->text), .begin = line->begin, .end = line->next, .age = age_},
+        now);
+    take_joined(records);
+  }
+  lines_.end_quiet(now);
+  take_joined(records);
+}
+
+void FollowedFile::end_record(Ending ending, std::deque<FollowedRecord>& records) {
+  if (ending.last_line) {
+    if (const auto line = cutter_.rest()) {
+      lines_.add(
+          {.text = std::string(line->text), .begin = line->begin, .end = line->next, .age = age_},
+          grown_at_);
+    }
+  }
+  lines_.end({.parts = ending.last_line});
+  take_joined(records);
+}
+
+void FollowedFile::take_joined(std::deque<FollowedRecord>& records) {
+  while (const auto record = lines_.next()) {
+    const JoinedLines& lines = record->lines;
+    FilePosition next{.position = record->next};
+    if (lines.end > record->next) next.ends.at(record->output) = lines.end;
+    add_record({.text = lines.text, .container = lines.container, .age = lines.age}, next, records);
+  }
+}
+
+void FollowedFile::add_record(const intake::Item& item, const FilePosition& next,
+                              std::deque<FollowedRecord>& records) {
+  if (input_.format == intake::InputFormat::kJson && is_blank(item.text)) return;
+  auto taken = intake_.take(item);
+  // Only strict input is refused.
+  CHECK(taken.has_value());
+  has_other_text_ = has_other_text_ || taken->other_text;
+  std::size_t left = taken->records.size();
+  for (Record& record : taken->records) {
+    // A record in parts is in the log once its last part is.
+    FilePosition position = --left == 0 ? next : FilePosition{.position = record_begin_};
+    position.tail = file_.tail_before(position.position);
+    const bool is_ahead = std::ranges::max(position.ends) > position.position;
+    const auto field = std::ranges::find(record.fields, reserved_position_, &Field::value);
+    CHECK(field != record.fields.end());
+    field->value = position_text(mark_.name, position);
+    records.push_back({.record = std::move(record),
+                       .file = number_,
+                       .position = position.position,
+                       .is_ahead = is_ahead});
+  }
+  record_begin_ = next.position;
+}
+
+bool FollowedFile::is_saved_in(const LogFile& other) const {
+  return mark_.trace.end > 0 && other.holds(mark_.trace) && !file_.holds(mark_.trace);
+}
+
+void FollowedFile::skip_to(const FilePosition& sent) {
+  for (std::size_t i = 0; i < sent.ends.size(); ++i) lines_.skip(i, sent.ends.at(i));
+  if (sent.position <= mark_.position) return;
+  if (sent.tail && file_.tail_before(sent.position) != sent.tail) {
+    // The content was replaced since. The next read() says so.
+    mark_.trace = {.end = sent.position, .head = std::nullopt, .tail = *sent.tail};
+  }
+  mark_.position = sent.position;
+  record_begin_ = sent.position;
+  cutter_ = LineCutter(sent.position, {.raw = input_.raw});
+}
+
+void FollowedFile::continue_in(LogFile copy) {
+  mark_.id = copy.facts().id;
+  file_ = std::move(copy);
+  last_facts_ = {};
+  at_end_ = false;
+}
+
+}  // namespace lignum::cli

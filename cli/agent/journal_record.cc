@@ -1,0 +1,266 @@
+#include "cli/agent/journal_record.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/agent/followed_file.h"
+#include "cli/agent/journal_file.h"
+#include "cli/input/multiline.h"
+#include "cli/options.h"
+#include "net/client/client.h"
+#include "net/intake/item_reader.h"
+#include "net/intake/record_input.h"
+#include "net/intake/record_intake.h"
+#include "raft/base/check.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// What wrote this line to which output. Empty for an entry that is a whole message.
+std::string source_of_line(const JournalEntry& entry) {
+  if (!entry.has("MESSAGE")) return {};
+  if (entry.value("_TRANSPORT") == "stdout") {
+    return fmt::format("{} {}", entry.value("_STREAM_ID"), entry.value("_PID"));
+  }
+  // Docker gives the lines of stderr another priority.
+  const std::string_view container = entry.value("CONTAINER_ID_FULL");
+  if (container.empty()) return {};
+  return fmt::format("{} {}", container, entry.value("PRIORITY"));
+}
+
+}  // namespace
+
+void JournalJoiner::add(JournalEntry entry) {
+  std::string source = source_of_line(entry);
+  if (source != source_) {
+    lines_.end();
+    add_complete();
+    lines_ = LineJoiner(rule_);
+    source_ = std::move(source);
+  }
+  lines_.add({.text = std::string(entry.value("MESSAGE")),
+              .begin = entry.number,
+              .end = entry.number + 1});
+  entries_.push_back(std::move(entry));
+  if (source_.empty()) lines_.end();
+  add_complete();
+}
+
+void JournalJoiner::end() {
+  lines_.end();
+  add_complete();
+}
+
+void JournalJoiner::add_complete() {
+  while (auto lines = lines_.next()) {
+    Joined joined{.entry = std::move(entries_.front()), .end = lines->end};
+    const bool is_joined = lines->end > joined.entry.number + 1;
+    while (!entries_.empty() && entries_.front().number < lines->end) entries_.pop_front();
+    if (is_joined) {
+      std::ranges::find(joined.entry.fields, "MESSAGE", &Field::name)->value =
+          std::move(lines->text);
+    }
+    complete_.push_back(std::move(joined));
+  }
+}
+
+std::optional<JournalJoiner::Joined> JournalJoiner::next() {
+  if (complete_.empty()) return std::nullopt;
+  Joined joined = std::move(complete_.front());
+  complete_.pop_front();
+  return joined;
+}
+
+namespace {
+
+// Names in a record that only `follow` gives. A program that uses one gets another.
+constexpr std::array<std::string_view, 8> kTaken = {
+    kLevelHeader, kFileField, kPositionField, intake::kParseErrorField,
+    "host",       "unit",     "user_unit",    "pid"};
+
+// Fields that are the same in all entries of a program, or nearly.
+constexpr std::array<std::string_view, 20> kConstant = {
+    "CODE_FILE",        "CODE_FUNC",          "CODE_LINE",           "CONTAINER_ID",
+    "CONTAINER_TAG",    "CONTAINER_ID_FULL",  "CONTAINER_LOG_EPOCH", "CONTAINER_LOG_ORDINAL",
+    "GLIB_DOMAIN",      "GLIB_OLD_LOG_API",   "INVOCATION_ID",       "JOB_ID",
+    "JOB_TYPE",         "MESSAGE_ID",         "SYSLOG_FACILITY",     "SYSLOG_PID",
+    "SYSLOG_TIMESTAMP", "USER_INVOCATION_ID", "SYSLOG_RAW",          "TID"};
+
+// Those that a record always shows, if an entry has them.
+constexpr std::array<std::string_view, 6> kShown = {"MESSAGE",   "PRIORITY", "SYSLOG_IDENTIFIER",
+                                                    "_HOSTNAME", "_PID",     "_SYSTEMD_USER_UNIT"};
+
+bool is_among(const auto& names, std::string_view name) {
+  return std::ranges::find(names, name) != names.end();
+}
+
+// Programs cannot set these fields themselves.
+bool is_trusted(std::string_view name) { return name.starts_with('_'); }
+
+bool is_constant(std::string_view name) {
+  return is_trusted(name) || is_among(kConstant, name) || name.starts_with("COREDUMP");
+}
+
+std::string free_name(const std::string& name) {
+  return is_among(kTaken, name) ? name + "_" : name;
+}
+
+std::string record_name(std::string_view name) {
+  // Docker marks the parts of a long line as `append` does.
+  if (name.starts_with("CONTAINER_PARTIAL_")) name.remove_prefix(name.find('P'));
+  const bool trusted = is_trusted(name);
+  name.remove_prefix(std::min(name.find_first_not_of('_'), name.size()));
+  std::string lower(name);
+  for (char& letter : lower) {
+    if (letter >= 'A' && letter <= 'Z') letter = static_cast<char>(letter - 'A' + 'a');
+  }
+  return trusted ? lower : free_name(lower);
+}
+
+std::optional<Level> priority_of(const JournalEntry& entry) {
+  const std::string_view text = entry.value("PRIORITY");
+  if (text.size() != 1 || text[0] < '0' || text[0] > '7') return std::nullopt;
+  return level_from_syslog(static_cast<std::uint8_t>(text[0] - '0'));
+}
+
+// The time that the program gave, if it did; that is the one which journalctl shows.
+TimeMs time_of(const JournalEntry& entry) {
+  TimeUs time = 0;
+  const std::string_view source = entry.value("_SOURCE_REALTIME_TIMESTAMP");
+  std::from_chars(source.data(), source.data() + source.size(), time);
+  const std::chrono::microseconds known(time > 0 ? time : entry.time);
+  return std::chrono::floor<std::chrono::milliseconds>(known).count();
+}
+
+// Value, level and the members of a JSON object.
+Record read_message(std::string_view message, const intake::InputOptions& input) {
+  intake::InputOptions options = input;
+  options.syslog = false;
+  options.strict = false;
+  options.level.reset();
+  if (options.format == intake::InputFormat::kJson && message.starts_with('{')) {
+    if (auto parsed = intake::parse_record(message, options)) {
+      const auto members = static_cast<std::ptrdiff_t>(input.fields.size());
+      for (auto field = parsed->record.fields.begin() + members;
+           field != parsed->record.fields.end(); ++field) {
+        field->name = free_name(field->name);
+      }
+      return std::move(parsed->record);
+    }
+  }
+  options.format = intake::InputFormat::kLines;
+  auto parsed = intake::parse_record(message, options);
+  CHECK(parsed.has_value());
+  return std::move(parsed->record);
+}
+
+// The fields that say where an entry comes from.
+std::vector<Field> source_of(const JournalEntry& entry) {
+  const std::string_view identifier = entry.value("SYSLOG_IDENTIFIER");
+  std::vector<Field> fields;
+  for (const FieldView& field : std::initializer_list<FieldView>{
+           {.name = "host", .value = entry.value("_HOSTNAME")},
+           {.name = "unit", .value = unit_of(entry)},
+           {.name = "user_unit", .value = entry.value("_SYSTEMD_USER_UNIT")},
+           {.name = "syslog_identifier",
+            .value = identifier.empty() ? entry.value("_COMM") : identifier},
+           {.name = "pid", .value = entry.value("_PID")}}) {
+    if (field.value.empty()) continue;
+    fields.push_back({.name = std::string(field.name), .value = std::string(field.value)});
+  }
+  return fields;
+}
+
+std::vector<Field> others_of(const JournalEntry& entry, bool all) {
+  const std::string_view unit = unit_of(entry);
+  std::vector<Field> fields;
+  for (const Field& field : entry.fields) {
+    const bool is_unit = field.name.ends_with("UNIT") && field.value == unit;
+    if (is_unit || is_among(kShown, field.name) || (!all && is_constant(field.name))) continue;
+    fields.push_back({.name = record_name(field.name), .value = field.value});
+  }
+  return fields;
+}
+
+// Fields of the command line count more than others of the same name.
+void add_fields(std::vector<Field> fields, const intake::InputOptions& input, Record& record) {
+  for (Field& field : fields) {
+    if (std::ranges::find(input.fields, field.name, &Field::name) == input.fields.end()) {
+      record.fields.push_back(std::move(field));
+    }
+  }
+}
+
+void add_reason(const std::string& why, Record& record) {
+  record.fields.push_back({.name = std::string(intake::kParseErrorField), .value = why});
+}
+
+// The message, and a line for each field that the program gave.
+std::string listed(const JournalEntry& entry) {
+  std::string text(entry.value("MESSAGE"));
+  for (const Field& field : entry.fields) {
+    if (is_trusted(field.name) || field.name == "MESSAGE") continue;
+    if (!text.empty()) text += '\n';
+    text += field.name + "=" + field.value;
+  }
+  return text;
+}
+
+}  // namespace
+
+std::string_view unit_of(const JournalEntry& entry) {
+  std::string_view about;
+  if (entry.value("_PID") == "1") about = entry.value("UNIT");
+  if (about.empty() && entry.value("_UID") == "0") {
+    about = entry.value("COREDUMP_UNIT");
+    if (about.empty()) about = entry.value("OBJECT_SYSTEMD_UNIT");
+  }
+  return about.empty() ? entry.value("_SYSTEMD_UNIT") : about;
+}
+
+std::vector<Record> journal_records(const JournalEntry& entry, const JournalOptions& options,
+                                    const Field& position, intake::RecordParts& parts) {
+  Record record = read_message(entry.value("MESSAGE"), options.input);
+  const auto priority = priority_of(entry);
+  // journald gives this one to every line of a standard output. A level in the line says more.
+  const bool is_default =
+      priority == Level::kInfo && entry.value("_TRANSPORT") == "stdout" && record.level;
+  if (priority && !is_default) record.level = priority;
+  if (!record.level) record.level = options.input.level;
+  record.time = time_of(entry);
+  add_fields(source_of(entry), options.input, record);
+  add_fields(others_of(entry, options.all_fields), options.input, record);
+  if (!entry.has("MESSAGE")) {
+    record.value = to_bytes(listed(entry));
+    add_reason("the entry has no MESSAGE", record);
+  }
+  record.fields.push_back(position);
+  if (const auto fits = intake::RecordParts::check(record); !fits) {
+    constexpr std::size_t kValueBytesMax = 4096;
+    std::vector<Field> source = source_of(entry);
+    std::erase_if(source, [](const Field& field) { return field.value.size() > kValueBytesMax; });
+    record.value = to_bytes(listed(entry));
+    record.fields = options.input.fields;
+    add_fields(std::move(source), options.input, record);
+    add_reason(fits.error().message(), record);
+    record.fields.push_back(position);
+  }
+  return parts.cut(std::move(record), {.continues = false});
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,72 @@
+#pragma once
+
+// Makes records of the entries of the journal.
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cli/agent/journal_file.h"
+#include "cli/input/multiline.h"
+#include "cli/options.h"
+#include "net/client/client.h"
+#include "net/intake/record_intake.h"
+
+namespace lignum::cli {
+
+// Joins the entries of a journal file that are lines of one record, such as a stack trace.
+//
+// journald makes an entry of each line that a service writes to its standard output, and so does
+// Docker. A record ends where an entry of another program comes between: then each entry is in one
+// record only, and the records have the order of the entries.
+//
+// One thread uses it. Holds at most one record, as LineJoiner does.
+class JournalJoiner {
+ public:
+  explicit JournalJoiner(JoinRule rule) : rule_(std::move(rule)), lines_(rule_) {}
+
+  void add(JournalEntry entry);
+  // Completes the record that add() may still continue.
+  void end();
+
+  struct Joined {
+    // The first entry, with the message of all.
+    JournalEntry entry;
+    // The number after that of the last entry.
+    std::uint64_t end = 0;
+  };
+  [[nodiscard]] std::optional<Joined> next();
+  // The number of the first entry that add() may still continue.
+  [[nodiscard]] std::optional<std::uint64_t> held_from() const {
+    return entries_.empty() ? std::nullopt : std::optional(entries_.front().number);
+  }
+
+ private:
+  // Takes complete records from lines_.
+  void add_complete();
+
+  const JoinRule rule_;
+  LineJoiner lines_;
+  // The program and its output that lines_ belong to; empty for an entry that stands alone.
+  std::string source_;
+  // Those of the lines in lines_.
+  std::deque<JournalEntry> entries_;
+  std::deque<Joined> complete_;
+};
+
+// The unit that an entry belongs to: that of the program, or the one whose start or end systemd
+// reports, as with `journalctl --unit`. Empty if there is none.
+[[nodiscard]] std::string_view unit_of(const JournalEntry& entry);
+
+// One record, or several parts if the entry is over the limit. `position`: the last field of each.
+// Nothing is left out of an entry without a message, or with too many fields for a record: its
+// value lists them, and the field parse_error has the reason.
+[[nodiscard]] std::vector<Record> journal_records(const JournalEntry& entry,
+                                                  const JournalOptions& options,
+                                                  const Field& position,
+                                                  intake::RecordParts& parts);
+
+}  // namespace lignum::cli

@@ -1,0 +1,212 @@
+#pragma once
+
+// What `logctl append` tells its user: it counts the outcomes of its records, explains what is
+// missing, and reports outages and odd input.
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+#include "cli/input/input_file.h"
+#include "cli/options.h"
+#include "net/client/client.h"
+#include "net/intake/item_reader.h"
+#include "net/intake/record_intake.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+
+namespace lignum::cli {
+
+// An item of the input that was sent.
+struct SentItem {
+  // Position among all items that were sent, from 0.
+  std::uint64_t number = 0;
+  // Index of the file, from 0, and number of the item in it, from 1.
+  std::size_t file = 0;
+  std::size_t item = 0;
+};
+
+// Thread-safe: one thread sends, and outcomes arrive on the client's thread.
+class AppendTally {
+ public:
+  // Number of items without an acknowledgement that are remembered. Further ones are only counted.
+  static constexpr std::size_t kRememberedMax = 100'000;
+
+  struct Counts {
+    std::uint64_t acknowledged = 0;
+    // Ordered by number.
+    std::vector<SentItem> failed;
+    std::vector<SentItem> unknown;
+    // Further items without an acknowledgement, which are not listed.
+    std::uint64_t forgotten = 0;
+    // At least one item has an unknown outcome.
+    bool any_unknown = false;
+    // The first error that arrived. Empty if all items are acknowledged.
+    std::optional<Error> first_error;
+    // True if an item after the first failed one is acknowledged, because it went to another shard.
+    bool has_hole = false;
+    // The number of items from the first unknown one to the last one that may be in the log. The
+    // user must look at this many of the newest records to find the unknown ones.
+    std::uint64_t newest_unsure = 0;
+  };
+
+  struct Progress {
+    std::uint64_t acknowledged = 0;
+    std::uint64_t without_outcome = 0;
+    std::optional<Error> first_error;
+  };
+  [[nodiscard]] Progress progress() EXCLUDES(mutex_);
+
+  // Waits until fewer than `most` records are without an outcome. Returns false after `patience`.
+  [[nodiscard]] bool wait_below(std::uint64_t most, std::chrono::milliseconds patience)
+      EXCLUDES(mutex_);
+  // Numbers an item that is about to be sent. Returns the tag that stands for it until it is
+  // withdrawn or finished.
+  [[nodiscard]] std::uint64_t start(std::size_t file, std::size_t item) EXCLUDES(mutex_);
+  [[nodiscard]] SentItem item(std::uint64_t tag) EXCLUDES(mutex_);
+  // Removes the item that was started last: the client did not accept it, so it will have no
+  // outcome.
+  void withdraw(std::uint64_t tag) EXCLUDES(mutex_);
+  // Counts the outcome of one batch. Returns true if all started records now have an outcome.
+  [[nodiscard]] bool finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome)
+      EXCLUDES(mutex_);
+
+  [[nodiscard]] Counts counts() EXCLUDES(mutex_);
+  // True if a record has ended without an acknowledgement.
+  [[nodiscard]] bool broken() EXCLUDES(mutex_);
+
+ private:
+  Mutex mutex_;
+  ConditionVariable changed_;
+  std::uint64_t started_ GUARDED_BY(mutex_) = 0;
+  std::uint64_t finished_ GUARDED_BY(mutex_) = 0;
+  std::uint64_t last_acknowledged_ GUARDED_BY(mutex_) = 0;
+  Counts counts_ GUARDED_BY(mutex_);
+  // By tag, and the tags that stand for nothing now.
+  std::vector<SentItem> items_ GUARDED_BY(mutex_);
+  std::vector<std::uint64_t> free_tags_ GUARDED_BY(mutex_);
+};
+
+struct ItemList {
+  std::string text;
+  // True if only the first ranges are named and the others counted.
+  bool cut = false;
+};
+// Returns for example "lines 3 to 5 of standard input, line 9 of standard input". `items` must be
+// ordered by number.
+[[nodiscard]] ItemList describe_items(const std::vector<SentItem>& items,
+                                      const std::vector<std::string>& files,
+                                      intake::InputFormat format);
+
+// "1 record", "7 records".
+[[nodiscard]] std::string counted_records(std::uint64_t count);
+
+// The line that -o json prints. `line`: line number of the record; none for a batch.
+[[nodiscard]] std::string ack_json(std::string_view stream, const AppendAck& ack,
+                                   std::optional<std::size_t> line);
+
+// An error in the input, and its place.
+struct InputTrouble {
+  InputPlace place;
+  Error error;
+};
+
+struct AppendReport {
+  const AppendOptions& options;
+  // Number of shards of the stream.
+  std::size_t shards = 1;
+  // Where reading stopped after a failed record.
+  struct Unread {
+    std::size_t file = 0;
+    std::size_t item = 0;
+  };
+  std::optional<Unread> unread = std::nullopt;
+
+  // Names the place and the error, and says how to continue. `left`: the files after it.
+  [[nodiscard]] std::string explain(const InputTrouble& trouble, std::uint64_t appended,
+                                    std::span<const std::string> left) const;
+  // Names the missing items and the reason, and says how to continue.
+  [[nodiscard]] std::string explain_missing(const AppendTally::Counts& counts) const;
+
+ private:
+  [[nodiscard]] std::string go_on_from(const SentItem& first, const Error& why) const;
+  [[nodiscard]] std::string say_what_is_appended(const AppendTally::Counts& counts) const;
+  [[nodiscard]] std::string look_first(const AppendTally::Counts& counts,
+                                       std::string_view unknown) const;
+};
+
+// Reports the start of an outage, with its reason, and its end. Otherwise the user would see only
+// that the pipe is full.
+//
+// Has its own thread, because the appending thread is blocked during an outage.
+class OutageWatch {
+ public:
+  using Tell = std::function<void(const std::string&)>;
+
+  // `client` and `tally` must outlive this object. `tell` is called on its own thread.
+  OutageWatch(Client& client, AppendTally& tally, Tell tell);
+  ~OutageWatch();
+  OutageWatch(const OutageWatch&) = delete;
+  OutageWatch& operator=(const OutageWatch&) = delete;
+
+ private:
+  void run();
+  void look(std::chrono::steady_clock::time_point now);
+
+  Client& client_;
+  AppendTally& tally_;
+  const Tell tell_;
+
+  // Used by the thread only.
+  std::uint64_t acknowledged_ = 0;
+  // Time of the last acknowledgement, or when all records last had an outcome.
+  std::chrono::steady_clock::time_point quiet_since_;
+  bool waiting_ = false;
+  bool gave_up_ = false;
+
+  Mutex mutex_;
+  ConditionVariable changed_;
+  bool stopped_ GUARDED_BY(mutex_) = false;
+  std::thread thread_;
+};
+
+// Counts odd input that append stored, and remembers the first item of each kind.
+class InputNotes {
+ public:
+  void note(const intake::RecordIntake::Taken& taken, const InputPlace& place);
+  void note(const intake::ItemReader::LeftOut& left_out, const InputPlace& file);
+
+  // One line for each kind that occurred.
+  [[nodiscard]] std::vector<std::string> lines() const;
+
+ private:
+  // Counts an item once, even if it arrives in pieces.
+  struct Kind {
+    std::uint64_t count = 0;
+    InputPlace first;
+    InputPlace last;
+    // The error of the first one; may be empty.
+    std::string why;
+    void add(const InputPlace& place, std::string_view reason);
+    // "3 lines <what>; first: line 7 of standard input: <why>".
+    [[nodiscard]] std::string text(std::string_view what) const;
+  };
+  Kind unparsed_;
+  Kind odd_;
+  Kind unscaled_;
+  Kind other_text_;
+  Kind cut_;
+  std::uint64_t parts_ = 0;
+  // Of NUL bytes.
+  Kind left_out_;
+  std::uint64_t nul_bytes_ = 0;
+};
+
+}  // namespace lignum::cli

@@ -1,0 +1,28 @@
+#pragma once
+
+// Finds or creates the stream that `append` writes to.
+
+#include <cstddef>
+#include <string>
+
+#include "cli/input/input_file.h"
+#include "cli/options.h"
+#include "cli/verbs.h"
+#include "net/reading/stream_choice.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// A name that differs between processes. The ids of records that are stored in parts begin with it.
+[[nodiscard]] std::string writer_name();
+
+// Returns the number of shards. With --create, creates the stream if it does not exist.
+[[nodiscard]] Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
+                                              const ShardName& name);
+
+// The same, but waits for a node, and reads ahead meanwhile. Gives up when the deadline has passed
+// after the end of the input. Reports the start and the end of the wait on standard error.
+[[nodiscard]] Result<std::size_t> await_stream(Session& session, const AppendOptions& options,
+                                               const ShardName& name, ReadAhead& ahead);
+
+}  // namespace lignum::cli

@@ -1,0 +1,339 @@
+// Measures the limit: starts its servers and sends them the load.
+
+#include "cli/bench/baseline_rig.h"
+
+#include <fmt/format.h>
+#include <sys/poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <ctime>
+#include <deque>
+#include <expected>
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "cli/bench/baseline_disk.h"
+#include "cli/bench/baseline_server.h"
+#include "cli/bench/workload.h"
+#include "net/proto/client.pb.h"
+#include "raft/base/check.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/file.h"
+#include "storage/format/record.h"
+#include "storage/format/record_batch_builder.h"
+#include "storage/node/posix_file.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// The client of the limit. It forms batches like the client library.
+//
+// It has one thread, one connection, and one lane of batches for each file. A batch is sent at once
+// while fewer than two of its lane are in flight, or when it is full and fewer than five are. Later
+// records go into the next batch. In a closed loop each acknowledgement starts the next record on
+// the same lane. With a rate, records start on a schedule.
+
+class LimitLoad {
+ public:
+  // Returns the CPU seconds of the server so far.
+  using ServerCpu = std::function<double()>;
+
+  LimitLoad(LimitSocket socket, const Workload& workload);
+
+  // Runs to the end of the measured time, and until all requests have replies.
+  [[nodiscard]] Result<RunResult> run(const ServerCpu& cpu, const std::atomic<bool>& interrupted);
+
+ private:
+  using Moments = std::vector<BenchClock::time_point>;
+  struct Batch {
+    Payload bytes;
+    // Start times of its records.
+    Moments started;
+  };
+  struct Lane {
+    BatchBuilder builder;
+    Moments gathering;
+    // Full batches that cannot be sent yet.
+    std::deque<Batch> closed;
+    std::size_t on_their_way = 0;
+  };
+  struct Sent {
+    std::size_t lane = 0;
+    Moments started;
+  };
+
+  Result<void> start(std::size_t lane, BenchClock::time_point due);
+  // Starts as many records as may be in flight, or the schedule.
+  Result<void> begin();
+  Result<void> start_due(BenchClock::time_point now);
+  Result<void> close_batch(Lane& lane);
+  Result<void> pump(std::size_t lane);
+  Result<void> wait(BenchClock::time_point until);
+  Result<void> hear();
+  Result<void> on_ack(std::uint64_t request);
+
+  const Workload workload_;
+  LimitSocket socket_;
+  BenchValue value_;
+  std::vector<Lane> lanes_;
+  std::unordered_map<std::uint64_t, Sent> sent_;
+  std::uint64_t next_request_ = 0;
+  std::uint64_t next_number_ = 0;
+  std::size_t outstanding_ = 0;
+  Tally tally_;
+  std::optional<Schedule> schedule_;
+  bool ending_ = false;
+};
+
+TimeMs wall_ms() {
+  return std::chrono::duration_cast<std::chrono::milliseconds>(
+             std::chrono::system_clock::now().time_since_epoch())
+      .count();
+}
+
+LimitLoad::LimitLoad(LimitSocket socket, const Workload& workload)
+    : workload_(workload),
+      socket_(std::move(socket)),
+      value_(workload.record_bytes),
+      lanes_(workload.groups),
+      tally_(workload, BenchClock::now()) {}
+
+Result<void> LimitLoad::begin() {
+  const auto start_time = BenchClock::now();
+  tally_ = Tally(workload_, start_time);
+  if (workload_.rate) {
+    schedule_.emplace(*workload_.rate, start_time);
+    return {};
+  }
+  for (std::size_t i = 0; i < workload_.in_flight; ++i) TRY(start(i % lanes_.size(), start_time));
+  return {};
+}
+
+Result<RunResult> LimitLoad::run(const ServerCpu& cpu, const std::atomic<bool>& interrupted) {
+  TRY(begin());
+  std::optional<double> cpu_begin;
+  std::optional<double> cpu_end;
+  while (!ending_ || outstanding_ > 0) {
+    const auto now = BenchClock::now();
+    if (!cpu_begin && now >= tally_.begin()) cpu_begin = cpu();
+    if (now >= tally_.end() || interrupted) {
+      if (!ending_) cpu_end = cpu();
+      ending_ = true;
+    }
+    if (!ending_) TRY(start_due(now));
+    for (std::size_t lane = 0; lane < lanes_.size(); ++lane) TRY(pump(lane));
+    TRY(socket_.flush());
+    // On schedule the end may find nothing to wait for.
+    if (ending_ && outstanding_ == 0) break;
+    TRY(wait(cpu_begin ? tally_.end() : tally_.begin()));
+  }
+  if (interrupted) return fail(Errc::kCancelled, "interrupted");
+  RunResult result = tally_.result();
+  result.server_cpu_seconds = cpu_end.value_or(0) - cpu_begin.value_or(0);
+  return result;
+}
+
+Result<void> LimitLoad::start_due(BenchClock::time_point now) {
+  if (!schedule_) return {};
+  while (outstanding_ < workload_.in_flight) {
+    const std::uint64_t record = schedule_->next();
+    const auto due = schedule_->due(record);
+    if (!schedule_->take(now)) break;
+    TRY(start(record % lanes_.size(), due));
+  }
+  return {};
+}
+
+Result<void> LimitLoad::start(std::size_t lane_number, BenchClock::time_point due) {
+  Lane& lane = lanes_[lane_number];
+  const RecordInput record{.timestamp = wall_ms(),
+                           .key = std::nullopt,
+                           .value = value_.with(next_number_++),
+                           .headers = {}};
+  if (!lane.builder.empty() && lane.builder.bytes_with(record) > kBenchBatchBytes) {
+    TRY(close_batch(lane));
+  }
+  TRY(lane.builder.add(record));
+  lane.gathering.push_back(due);
+  ++outstanding_;
+  return {};
+}
+
+Result<void> LimitLoad::close_batch(Lane& lane) {
+  TRY_ASSIGN(bytes, lane.builder.build(std::nullopt, workload_.compression));
+  lane.closed.push_back(
+      {.bytes = Payload(std::move(bytes)), .started = std::exchange(lane.gathering, {})});
+  return {};
+}
+
+Result<void> LimitLoad::pump(std::size_t lane_number) {
+  Lane& lane = lanes_[lane_number];
+  while (lane.on_their_way < kBenchWindow) {
+    if (lane.closed.empty()) {
+      if (lane.builder.empty() || lane.on_their_way >= kBenchEagerBatches) break;
+      TRY(close_batch(lane));
+    }
+    Batch batch = std::move(lane.closed.front());
+    lane.closed.pop_front();
+    wire::Request request;
+    request.set_id(next_request_);
+    request.mutable_append()->set_stream(lane_number);
+    socket_.send(request, std::move(batch.bytes));
+    sent_[next_request_++] = {.lane = lane_number, .started = std::move(batch.started)};
+    ++lane.on_their_way;
+  }
+  return {};
+}
+
+Result<void> LimitLoad::wait(BenchClock::time_point until) {
+  if (schedule_ && !ending_ && outstanding_ < workload_.in_flight) {
+    until = std::min(until, schedule_->due(schedule_->next()));
+  }
+  const auto left =
+      std::max(std::chrono::nanoseconds(until - BenchClock::now()), std::chrono::nanoseconds(0));
+  const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(left);
+  const timespec timeout{.tv_sec = seconds.count(), .tv_nsec = (left - seconds).count()};
+  pollfd polled{.fd = socket_.fd(),
+                .events = static_cast<std::int16_t>(POLLIN | (socket_.wants_write() ? POLLOUT : 0)),
+                .revents = 0};
+  if (::ppoll(&polled, 1, ending_ ? nullptr : &timeout, nullptr) < 0 && errno != EINTR) {
+    return std::unexpected(socket_error("poll"));
+  }
+  // Readable, or broken: reading tells which.
+  if ((polled.revents & ~POLLOUT) != 0) return hear();
+  return {};
+}
+
+Result<void> LimitLoad::hear() {
+  TRY_ASSIGN(open, socket_.receive());
+  if (!open) return fail(Errc::kUnavailable, "the server of the limit has stopped");
+  while (true) {
+    TRY_ASSIGN(message, socket_.next());
+    if (!message) return {};
+    wire::Response response;
+    if (!response.ParseFromArray(message->header.data(),
+                                 static_cast<int>(message->header.size()))) {
+      return fail(Errc::kProtocol, "the server of the limit sent a header that cannot be read");
+    }
+    TRY(on_ack(response.id()));
+  }
+}
+
+Result<void> LimitLoad::on_ack(std::uint64_t request) {
+  const auto found = sent_.find(request);
+  if (found == sent_.end()) return fail(Errc::kProtocol, "an answer to no request");
+  const Sent sent = std::move(found->second);
+  sent_.erase(found);
+  --lanes_[sent.lane].on_their_way;
+  const auto now = BenchClock::now();
+  outstanding_ -= sent.started.size();
+  // Fewer records in flight than lanes would leave some lanes without any.
+  const std::size_t step = workload_.in_flight < lanes_.size() ? 1 : 0;
+  const bool restart = !schedule_ && !ending_ && now < tally_.end();
+  for (const BenchClock::time_point started : sent.started) {
+    tally_.acknowledged(started, now);
+    if (restart) TRY(start((sent.lane + step) % lanes_.size(), now));
+  }
+  return {};
+}
+
+std::string copy_name(std::size_t copy) { return fmt::format("copy-{}", copy); }
+
+}  // namespace
+
+Result<std::unique_ptr<LimitRig>> LimitRig::make(Options options) {
+  CHECK(options.replicas >= 1 && options.replicas <= kReplicasMax);
+  // To make it would measure another disk where the name of a mount point is mistyped.
+  if (std::error_code error; !std::filesystem::is_directory(options.directory, error)) {
+    return fail(Errc::kNotFound, fmt::format("'{}' is not a directory", options.directory));
+  }
+  std::unique_ptr<LimitRig> rig(new LimitRig(std::move(options)));
+  TRY_ASSIGN(parent, storage::open_posix_directory(rig->options_.directory));
+  rig->parent_ = std::move(parent);
+  rig->room_name_ = fmt::format("logctl-bench-{}", ::getpid());
+  TRY_ASSIGN(room, rig->parent_->open_directory(rig->room_name_));
+  rig->room_ = std::move(room);
+  for (std::size_t copy = 0; copy < rig->options_.replicas; ++copy) {
+    TRY_ASSIGN(directory, rig->room_->open_directory(copy_name(copy)));
+    rig->copies_.push_back(std::move(directory));
+    if (rig->options_.kind == Files::kRecycled) {
+      TRY(LimitDisk::prepare(*rig->copies_.back(), rig->options_.files));
+    }
+  }
+  return rig;
+}
+
+LimitRig::~LimitRig() {
+  // What cannot be removed stays behind under a name that says whose it is.
+  for (std::size_t copy = 0; copy < copies_.size(); ++copy) {
+    [[maybe_unused]] const auto emptied = LimitDisk::remove(*copies_[copy]);
+    [[maybe_unused]] const auto removed = room_->remove(copy_name(copy));
+  }
+  if (room_) [[maybe_unused]]
+    const auto removed = parent_->remove(room_name_);
+}
+
+Result<LimitMode> LimitRig::mode_for(const Workload& workload) {
+  if (options_.kind == Files::kFresh) return LimitMode::kGrowing;
+  // About half of what is in flight is flushed while the other half gathers.
+  const std::size_t flush_bytes =
+      std::clamp(workload.record_bytes * workload.in_flight / workload.groups / 2,
+                 storage::kBlockBytes, kBenchBatchBytes * 2);
+  const auto known = modes_.find(flush_bytes);
+  if (known != modes_.end()) return known->second;
+  TRY_ASSIGN(mode, LimitDisk::better_mode(*copies_.front(), flush_bytes));
+  modes_[flush_bytes] = mode;
+  return mode;
+}
+
+Result<RunResult> LimitRig::run(const Workload& workload, const std::atomic<bool>& interrupted) {
+  CHECK(workload.groups <= options_.files);
+  TRY_ASSIGN(mode, mode_for(workload));
+  std::vector<std::unique_ptr<LimitServer>> servers;
+  std::vector<std::uint16_t> followers;
+  for (std::size_t copy = copies_.size(); copy-- > 1;) {
+    TRY_ASSIGN(follower,
+               LimitServer::start(*copies_[copy],
+                                  {.files = workload.groups, .mode = mode, .followers = {}}));
+    followers.push_back(follower->port());
+    servers.push_back(std::move(follower));
+  }
+  TRY_ASSIGN(leader,
+             LimitServer::start(*copies_.front(),
+                                {.files = workload.groups, .mode = mode, .followers = followers}));
+  const std::uint16_t port = leader->port();
+  // Stopped first, before the followers it talks to.
+  servers.push_back(std::move(leader));
+  TRY_ASSIGN(socket, LimitSocket::connect(port));
+  LimitLoad load(std::move(socket), workload);
+  auto result = load.run(
+      [&servers] {
+        double seconds = 0;
+        for (const auto& server : servers) seconds += server->cpu_seconds();
+        return seconds;
+      },
+      interrupted);
+  const std::optional<Error> failure = servers.back()->failure();
+  while (!servers.empty()) servers.pop_back();
+  if (failure) return std::unexpected(*failure);
+  if (result) result->note = limit_mode_name(mode);
+  return result;
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,58 @@
+#pragma once
+
+// Creates and removes everything that `bench limit` needs: for each copy a directory with files and
+// a server, and a client. Used by one thread.
+
+#include <atomic>
+#include <cstddef>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "cli/bench/baseline_disk.h"
+#include "cli/bench/baseline_server.h"
+#include "cli/bench/workload.h"
+#include "raft/base/error.h"
+#include "storage/format/file.h"
+
+namespace lignum::cli {
+
+class LimitRig {
+ public:
+  enum class Files : std::uint8_t { kRecycled, kFresh };
+  struct Options {
+    // The files are created in a subdirectory of this directory.
+    std::string directory;
+    std::size_t files = 1;
+    std::size_t replicas = 1;
+    Files kind = Files::kRecycled;
+  };
+  static constexpr std::size_t kReplicasMax = 7;
+
+  // Creates the files: 64 MiB for each file and replica.
+  [[nodiscard]] static Result<std::unique_ptr<LimitRig>> make(Options options);
+  // Removes the files.
+  ~LimitRig();
+  LimitRig(const LimitRig&) = delete;
+  LimitRig& operator=(const LimitRig&) = delete;
+
+  // Starts servers, runs the workload and stops them. workload.groups must be at most
+  // Options::files.
+  [[nodiscard]] Result<RunResult> run(const Workload& workload,
+                                      const std::atomic<bool>& interrupted);
+
+ private:
+  explicit LimitRig(Options options) : options_(std::move(options)) {}
+  Result<LimitMode> mode_for(const Workload& workload);
+
+  const Options options_;
+  std::unique_ptr<storage::Directory> parent_;
+  std::string room_name_;
+  std::unique_ptr<storage::Directory> room_;
+  std::vector<std::unique_ptr<storage::Directory>> copies_;
+  // The faster mode for each size of a flush.
+  std::map<std::size_t, LimitMode> modes_;
+};
+
+}  // namespace lignum::cli

@@ -1,0 +1,154 @@
+#pragma once
+
+// The server of the limit, and the sockets that it shares with its client.
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <thread>
+#include <unordered_map>
+#include <vector>
+
+#include "cli/bench/baseline_disk.h"
+#include "net/proto/client.pb.h"
+#include "net/wire/message.h"
+#include "raft/base/error.h"
+#include "raft/base/mutex.h"
+#include "raft/base/payload.h"
+#include "storage/format/file.h"
+
+namespace lignum::cli {
+
+// A non-blocking TCP connection on loopback that sends and receives messages (net/wire/message.h).
+// Queued messages are sent with one system call.
+//
+// Used by one thread, which polls fd().
+
+// Owns a file descriptor.
+class Descriptor {
+ public:
+  Descriptor() = default;
+  explicit Descriptor(int fd) : fd_(fd) {}
+  ~Descriptor();
+  Descriptor(Descriptor&& other) noexcept;
+  Descriptor& operator=(Descriptor&& other) noexcept;
+  Descriptor(const Descriptor&) = delete;
+  Descriptor& operator=(const Descriptor&) = delete;
+
+  [[nodiscard]] int get() const { return fd_; }
+
+ private:
+  int fd_ = -1;
+};
+
+// Returns kUnavailable or kIo with the text "what: text of errno".
+[[nodiscard]] Error socket_error(const char* what);
+
+class LimitSocket {
+ public:
+  // Takes a connected stream socket, and sets it to non-blocking and TCP_NODELAY.
+  explicit LimitSocket(Descriptor descriptor);
+  [[nodiscard]] static Result<LimitSocket> connect(std::uint16_t port);
+
+  [[nodiscard]] int fd() const { return descriptor_.get(); }
+  // True if flush() could not send everything: poll until the socket is writable.
+  [[nodiscard]] bool wants_write() const { return !queued_.empty(); }
+
+  void send(const google::protobuf::MessageLite& header, Payload payload);
+  // Writes as much as the kernel accepts.
+  [[nodiscard]] Result<void> flush();
+  // Reads received bytes, at most one buffer. Returns false if the peer has closed the connection.
+  [[nodiscard]] Result<bool> receive();
+  // Returns the next complete message. Its header is valid until receive().
+  [[nodiscard]] Result<std::optional<net::ReceivedMessage>> next() { return reader_.next(); }
+
+ private:
+  // Makes one system call. Returns false if the kernel accepts no more.
+  Result<bool> send_some();
+
+  Descriptor descriptor_;
+  net::MessageReader reader_{net::MessageLimits{}};
+  std::deque<Payload> queued_;
+  // Number of bytes of the first payload in the queue that were sent.
+  std::size_t written_ = 0;
+};
+
+// A socket that listens on loopback, on any free port.
+struct LimitListener {
+  Descriptor descriptor;
+  std::uint16_t port = 0;
+};
+[[nodiscard]] Result<LimitListener> listen_on_loopback();
+
+// A minimal server that `bench limit` measures: it shows how fast a node could be with this disk
+// and network. It checks the CRC of each batch, writes it to disk, and then replies. The additional
+// time of a real node is the cost of order, recovery, terms and deduplication.
+//
+//     request (net/wire) -> CRC of message and batch -> LimitDisk (group commit, fdatasync)
+//                                     \-> followers, the same bytes over loopback
+//     reply when a majority of the copies is on disk (its own counts after its own flush)
+//
+// A follower is another LimitServer in this process with its own files. One thread serves all
+// connections. Listens on loopback only.
+class LimitServer {
+ public:
+  struct Options {
+    std::size_t files = 1;
+    LimitMode mode = LimitMode::kDirect;
+    // Ports of the followers.
+    std::vector<std::uint16_t> followers;
+  };
+
+  // Opens the files, connects to the followers, listens on any port and starts the thread.
+  [[nodiscard]] static Result<std::unique_ptr<LimitServer>> start(storage::Directory& directory,
+                                                                  const Options& options);
+  ~LimitServer();
+  LimitServer(const LimitServer&) = delete;
+  LimitServer& operator=(const LimitServer&) = delete;
+
+  [[nodiscard]] std::uint16_t port() const { return listener_.port; }
+  // CPU time of its threads so far.
+  [[nodiscard]] double cpu_seconds() const;
+  // Why the server has stopped; empty while it runs.
+  [[nodiscard]] std::optional<Error> failure() const;
+
+ private:
+  // An append without a reply, or without the confirmation of all followers.
+  struct Pending {
+    std::size_t connection = 0;
+    std::uint64_t request = 0;
+    std::size_t copies = 0;
+  };
+
+  LimitServer(LimitListener listener, std::vector<LimitSocket> followers);
+  void run();
+  Result<void> serve_until_stopped();
+  Result<void> turn();
+  Result<void> accept_one();
+  Result<void> serve(std::size_t connection);
+  Result<void> admit(std::size_t connection, const net::ReceivedMessage& message);
+  Result<void> hear(LimitSocket& follower);
+  Result<void> flush_all();
+  void confirm(std::uint64_t ticket);
+
+  LimitListener listener_;
+  Descriptor wake_;
+  std::unique_ptr<LimitDisk> disk_;
+  std::size_t files_ = 0;
+  std::vector<LimitSocket> followers_;
+  // Closed connections remain as entries, because pending appends refer to connections by index.
+  std::vector<std::unique_ptr<LimitSocket>> connections_;
+  std::unordered_map<std::uint64_t, Pending> pending_;
+  std::uint64_t next_ticket_ = 0;
+  std::uint64_t next_offset_ = 0;
+  std::atomic<bool> stopping_{false};
+  mutable Mutex mutex_;
+  std::optional<Error> failure_ GUARDED_BY(mutex_);
+  // Declared last, because the thread uses all other members.
+  mutable std::thread thread_;
+};
+
+}  // namespace lignum::cli

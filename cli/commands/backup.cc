@@ -1,0 +1,412 @@
+#include "cli/commands/backup.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/config/cluster_access.h"
+#include "cli/output/exit_code.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "net/backup/backup_check.h"
+#include "net/backup/backup_expiry.h"
+#include "net/backup/backup_folder.h"
+#include "net/backup/backup_keys.h"
+#include "net/backup/backup_run.h"
+#include "net/backup/backup_store.h"
+#include "net/backup/key_file.h"
+#include "net/backup/live_backup.h"
+#include "net/backup/store_url.h"
+#include "net/client/client.h"
+#include "net/proto/backup.pb.h"
+#include "net/text/quantity_text.h"
+#include "net/tls/cluster_keys.h"
+#include "net/wire/succession.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace json = boost::json;
+
+Result<void> check_interrupted(const std::atomic<bool>& interrupted) {
+  if (interrupted) return fail(Errc::kCancelled, "interrupted");
+  return {};
+}
+
+// On a terminal the line changes all the time; otherwise there is one a minute.
+net::ProgressMeter meter_on(Terminal& terminal, std::string verb) {
+  if (terminal.status_is_tty()) {
+    return {std::move(verb), net::ProgressMeter::kOnTerminal,
+            [&terminal](const std::string& text) { terminal.progress(text); }};
+  }
+  return {std::move(verb), net::ProgressMeter::kInFile,
+          [&terminal](const std::string& text) { terminal.status(text); }};
+}
+
+std::unexpected<Error> no_backup(const std::string& url) {
+  return fail(Errc::kNotFound, fmt::format("there is no backup in {}", url));
+}
+
+// Opens a store to read the backups in it, also those that were deleted or overwritten.
+Result<std::unique_ptr<net::BackupStore>> open_for_reading(Terminal& terminal,
+                                                           const std::string& url,
+                                                           const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, net::open_store(url, interrupted));
+  const auto included = store->include_old_versions();
+  if (!included) terminal.status("warning: " + included.error().message());
+  return store;
+}
+
+// Collects the keys of the flags, and the cluster keys of the login or token.
+Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const BackupReadKeys& given) {
+  if (!std::ranges::all_of(given.clusters, net::is_public_key)) {
+    return fail(Errc::kInvalidArgument,
+                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' "
+                "of a login line");
+  }
+  TRY_ASSIGN(encryption, net::read_backup_keys(given.key_file));
+  net::BackupKeys keys{.clusters = given.clusters, .encryption = std::move(encryption)};
+  const ClusterAccess& access = global.access;
+  if (access.login)
+    std::ranges::copy(access.login->cluster_keys, std::back_inserter(keys.clusters));
+  if (!access.token.empty()) {
+    TRY_ASSIGN(cluster, net::ClusterKeys::derive(access.token));
+    keys.clusters.push_back(cluster->public_key());
+  }
+  return keys;
+}
+
+json::object to_json(const std::string& name, const schema::BackupRecord& backup) {
+  return {{"cluster", net::cluster_name(backup.cluster_id())},
+          {"name", name},
+          {"time", rfc3339(backup.moment_us(), Zone::kUtc)},
+          {"streams", backup.streams()},
+          {"records", backup.records()},
+          {"bytes", backup.bytes()},
+          {"complete", net::is_complete(backup)},
+          {"missing", net::missing_in(backup)},
+          {"cluster_key", backup.cluster_key()},
+          {"key_id", backup.key_id().empty() ? json::value() : json::value(backup.key_id())},
+          {"locked_until", backup.locked_until_us() == 0
+                               ? json::value()
+                               : json::value(rfc3339(backup.locked_until_us(), Zone::kUtc))}};
+}
+
+void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat format,
+                   const net::BackupOutcome& outcome) {
+  const schema::BackupRecord& backup = outcome.backup;
+  if (format == ListFormat::kJson) {
+    json::object line = to_json(outcome.name, backup);
+    line["copied_records"] = outcome.copied.records_done;
+    line["copied_bytes"] = outcome.copied.bytes_done;
+    line["remarks"] = json::array(outcome.remarks.begin(), outcome.remarks.end());
+    return terminal.data(json::serialize(line) + "\n");
+  }
+  if (!outcome.complete()) {
+    terminal.data(fmt::format("INCOMPLETE: {}\n", net::missing_in(backup)));
+    // Before the remarks.
+    terminal.flush();
+  }
+  for (const std::string& remark : outcome.remarks) terminal.status("warning: " + remark);
+  terminal.data(fmt::format("backup of {}: {} records, {} (copied now: {})\n",
+                            rfc3339(backup.moment_us(), global.zone), grouped(backup.records()),
+                            human_bytes(backup.bytes()), human_bytes(outcome.copied.bytes_done)));
+}
+
+// Estimates how long a restore takes on this machine. Reads, checks and unpacks some bundles of one
+// backup, for about half a second. The disk that a restore would write to is not known.
+class RestoreSpeed {
+ public:
+  RestoreSpeed(net::BackupFolder& folder, const schema::BackupRecord& backup) {
+    for (const schema::GroupBackup& group : backup.groups()) {
+      if (!group.has_list() || seconds_ >= kSampleSeconds) continue;
+      const auto list = folder.list(group);
+      if (list) sample(folder, *list);
+    }
+  }
+
+  [[nodiscard]] std::chrono::seconds time_for(const schema::BackupRecord& backup) const {
+    const double per_byte = (bytes_ > 0 ? seconds_ / bytes_ : 0) + 1 / kDiskBytesPerSecond;
+    return std::chrono::seconds(
+        1 + static_cast<std::int64_t>(per_byte * static_cast<double>(backup.bytes())));
+  }
+
+ private:
+  static constexpr double kSampleSeconds = 0.5;
+  static constexpr double kDiskBytesPerSecond = 300e6;
+
+  void sample(net::BackupFolder& folder, const schema::BundleList& list) {
+    // The largest first: they have most of the bytes.
+    std::vector<schema::BundleRecord> bundles(list.bundles().begin(), list.bundles().end());
+    std::ranges::sort(bundles, std::greater(), [](const auto& it) { return it.object().bytes(); });
+    for (const schema::BundleRecord& bundle : bundles) {
+      if (!bundle.has_object() || seconds_ >= kSampleSeconds) return;
+      const auto start = std::chrono::steady_clock::now();
+      if (!folder.bundle(GroupId(list.group()), bundle)) return;
+      seconds_ += std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+      for (const schema::BundleShard& shard : bundle.shards())
+        bytes_ += static_cast<double>(shard.bytes());
+    }
+  }
+
+  double seconds_ = 0;
+  double bytes_ = 0;
+};
+
+// The backups of all clusters, as rows and as lines of JSON.
+struct Listing {
+  Table table{{"TIME", "STREAMS", "RECORDS", "SIZE", "RESTORE", "CLUSTER", "STATE"}};
+  std::string lines;
+  // Why the newest backup of a cluster is not complete.
+  std::string warnings;
+  // The ids of all clusters in the store.
+  std::vector<std::string> ids;
+  bool damaged = false;
+};
+
+std::string backup_state(const net::StoredObject& file, const schema::BackupRecord& backup) {
+  const std::string missing = net::missing_in(backup);
+  return (file.deleted ? "deleted, but its versions are " : "") +
+         (missing.empty() ? "complete" : "INCOMPLETE: " + missing) +
+         (backup.key_id().empty() ? "" : ", encrypted with key " + backup.key_id());
+}
+
+// Lists a backup that the keys refuse. Its objects are not read.
+void list_unverified(const net::BackupFolder& folder, const std::string& name,
+                     const schema::BackupRecord& backup, Zone zone, Listing& listing) {
+  const std::string why = folder.keys().check(backup).error().message();
+  listing.table.add({rfc3339(backup.moment_us(), zone), grouped(backup.streams()),
+                     grouped(backup.records()), human_bytes(backup.bytes()), "-", folder.cluster(),
+                     "UNVERIFIED: " + why});
+  json::object line = to_json(name, backup);
+  line["authenticated"] = false;
+  line["unverified"] = why;
+  listing.lines += json::serialize(line) + "\n";
+}
+
+Result<void> list_damaged(net::BackupFolder& folder, const std::string& name,
+                          const net::StoredObject& file, const std::string& why, Listing& listing) {
+  if (!file.deleted) {
+    // A backup that has expired since the listing began is not damaged.
+    TRY_ASSIGN(remaining, folder.objects(net::BackupFolder::Part::kBackups));
+    if (!remaining.contains(name)) return {};
+  }
+  // The versions of an expired backup disappear one by one.
+  listing.damaged = listing.damaged || !file.deleted;
+  listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", folder.cluster(),
+                     (file.deleted ? "deleted: " : "damaged: ") + why});
+  const json::object line{
+      {"cluster", folder.cluster()}, {"name", name}, {"damage", why}, {"deleted", file.deleted}};
+  listing.lines += json::serialize(line) + "\n";
+  return {};
+}
+
+Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing) {
+  TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
+  std::optional<RestoreSpeed> speed;
+  net::PresenceCheck presence(folder);
+  for (const auto& [name, file] : files | std::views::reverse) {
+    const auto backup = folder.backup(name);
+    if (backup && !folder.keys().check(*backup)) {
+      list_unverified(folder, name, *backup, zone, listing);
+      continue;
+    }
+    const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
+    if (!present) {
+      if (!net::is_damage(present.error())) return present;
+      TRY(list_damaged(folder, name, file, present.error().message(), listing));
+      continue;
+    }
+    if (!speed) speed.emplace(folder, *backup);
+    const std::chrono::seconds time = speed->time_for(*backup);
+    if (name == files.rbegin()->first && !net::is_complete(*backup)) {
+      listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
+                                      folder.cluster());
+    }
+    const bool replaced = std::ranges::any_of(listing.ids, [&](const std::string& id) {
+      return net::replaces(id, backup->cluster_id());
+    });
+    listing.table.add(
+        {rfc3339(backup->moment_us(), zone), grouped(backup->streams()), grouped(backup->records()),
+         human_bytes(backup->bytes()), "~" + human_duration(time),
+         folder.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
+    json::object line = to_json(name, *backup);
+    line["restore_seconds"] = time.count();
+    line["authenticated"] = !folder.keys().empty();
+    line["replaced"] = replaced;
+    line["deleted"] = file.deleted;
+    listing.lines += json::serialize(line) + "\n";
+  }
+  return {};
+}
+
+void print_check(Terminal& terminal, ListFormat format, const net::BackupCheck& found,
+                 const net::BackupKeys& keys) {
+  if (format == ListFormat::kJson) {
+    const json::object line{
+        {"backups", found.backups},
+        {"objects", found.objects},
+        {"bytes", found.bytes},
+        {"authenticated", !keys.empty() && found.unverified.empty()},
+        {"damage", json::array(found.damage.begin(), found.damage.end())},
+        {"unverified", json::array(found.unverified.begin(), found.unverified.end())},
+        {"incomplete", json::array(found.incomplete.begin(), found.incomplete.end())}};
+    return terminal.data(json::serialize(line) + "\n");
+  }
+  for (const std::string& damage : found.damage) terminal.data("DAMAGED: " + damage + "\n");
+  for (const std::string& why : found.unverified) terminal.data("UNVERIFIED: " + why + "\n");
+  for (const std::string& lack : found.incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
+  terminal.data(fmt::format("{} of {} backups can be restored ({} read)\n",
+                            found.backups - found.damage.size() - found.unverified.size(),
+                            found.backups, human_bytes(found.bytes)));
+}
+
+}  // namespace
+
+Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& global,
+                                   const BackupCreateOptions& options,
+                                   const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, net::open_store(options.url, interrupted));
+  TRY_ASSIGN(keys, net::read_backup_keys(options.key_file));
+  ClientOptions access = global.access.client();
+  access.name = "logctl backup";
+  access.connect_timeout = global.timeout;
+  access.request_timeout = global.timeout;
+  net::ProgressMeter meter = meter_on(terminal, "copied");
+  const auto outcome = net::make_live_backup({.cluster = std::move(access),
+                                              .rate = options.rate.value_or(net::kBackupRate),
+                                              .meter = meter,
+                                              .stop = interrupted,
+                                              .keys = keys},
+                                             *store);
+  if (!outcome && interrupted) {
+    terminal.status("interrupted; the next 'logctl backup create' continues");
+    return ExitCode::kInterrupted;
+  }
+  TRY(outcome);
+  print_outcome(terminal, global, options.format, *outcome);
+  if (!outcome->complete()) return ExitCode::kUnhealthy;
+  if (!options.keep) return ExitCode::kOk;
+  terminal.flush();
+  net::BackupFolder folder(*store, net::cluster_name(outcome->backup.cluster_id()),
+                           {.encryption = keys});
+  const auto expired =
+      net::expire_backups(folder, outcome->name, std::chrono::microseconds(*options.keep).count());
+  // The exit code is about the new backup.
+  const std::string trouble = expired ? expired->trouble : expired.error().message();
+  if (!trouble.empty()) terminal.error("old backups stay for now: " + trouble);
+  if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
+                                 const BackupListOptions& options,
+                                 const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
+  TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
+  TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
+  Listing listing;
+  std::ranges::transform(clusters, std::back_inserter(listing.ids), net::cluster_id);
+  for (const std::string& cluster : clusters) {
+    net::BackupFolder folder(*store, cluster, keys);
+    TRY(list_cluster(folder, global.zone, listing));
+  }
+  if (listing.lines.empty()) return no_backup(options.url);
+  terminal.data(options.format == ListFormat::kJson ? listing.lines
+                                                    : listing.warnings + listing.table.text());
+  return listing.damaged ? ExitCode::kLocal : ExitCode::kOk;
+}
+
+Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& global,
+                                   const BackupVerifyOptions& options,
+                                   const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
+  TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
+  net::ProgressMeter meter = meter_on(terminal, "read");
+  const auto progress = [&](const net::BackupCheck& so_far) {
+    meter.update(so_far.bytes,
+                 static_cast<double>(so_far.bytes) /
+                     static_cast<double>(std::max<std::uint64_t>(so_far.bytes_stored, 1)));
+    return check_interrupted(interrupted);
+  };
+  const auto found = net::check_backups(*store, progress, keys);
+  if (!found && interrupted) return ExitCode::kInterrupted;
+  TRY(found);
+  if (found->backups == 0) return no_backup(options.url);
+  print_check(terminal, options.format, *found, keys);
+  terminal.flush();
+  if (keys.empty()) {
+    terminal.status(
+        "warning: the backups are not authenticated, so a forged one would pass; log in, or add "
+        "--token-file or --cluster-key");
+  }
+  if (!found->unverified.empty()) {
+    terminal.status(
+        "encrypted backups need --key-file. Those of another cluster or an earlier token need "
+        "--cluster-key with the key from your own records; any other backup may be forged");
+  }
+  if (!found->damage.empty()) {
+    terminal.status(
+        "delete the damaged files, but not archived ones, and make a new backup: it copies them "
+        "again, if the cluster still has the records");
+  }
+  if (!found->damage.empty() || !found->unverified.empty()) return ExitCode::kLocal;
+  return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
+}
+
+ExitCode run_backup_key(Terminal& terminal) {
+  terminal.data(net::generate_backup_key());
+  terminal.flush();
+  terminal.status(
+      "keep a copy of this key away from the nodes and the backups: without it, the backups that "
+      "it encrypts cannot be restored");
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions& options,
+                                   const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, net::open_store(options.url, interrupted));
+  TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
+  if (std::ranges::find(clusters, options.cluster) == clusters.end()) {
+    return fail(Errc::kNotFound,
+                fmt::format("{} has no backup of a cluster '{}'; 'logctl backup ls' shows the ids",
+                            options.url, options.cluster));
+  }
+  net::BackupFolder folder(*store, options.cluster);
+  if (!options.yes) {
+    TRY_ASSIGN(names, folder.backups());
+    TRY(confirm(
+        terminal,
+        fmt::format("This deletes all {} backups of cluster {}", names.size(), options.cluster),
+        options.cluster));
+  }
+  net::ProgressMeter meter = meter_on(terminal, "deleted");
+  TRY_ASSIGN(removed, net::remove_backups(folder, [&](const net::Expired& so_far, double part) {
+               meter.update(so_far.bytes, part);
+               return check_interrupted(interrupted);
+             }));
+  terminal.status(fmt::format("deleted {} backup{} ({})", removed.backups,
+                              removed.backups == 1 ? "" : "s", human_bytes(removed.bytes)));
+  return ExitCode::kOk;
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,429 @@
+#include "cli/commands/bench.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/string.hpp>
+#include <chrono>
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "cli/bench/baseline_disk.h"
+#include "cli/bench/baseline_rig.h"
+#include "cli/bench/node_load.h"
+#include "cli/bench/workload.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "storage/format/compression.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// Sizes, then groups, then windows: the order of the report.
+std::vector<Workload> cells_of(const BenchMatrix& matrix) {
+  std::vector<Workload> cells;
+  for (const std::size_t groups : matrix.groups) {
+    for (const std::size_t record_bytes : matrix.record_bytes) {
+      for (const std::size_t in_flight : matrix.in_flight) {
+        cells.push_back({.record_bytes = record_bytes,
+                         .in_flight = in_flight,
+                         .groups = groups,
+                         .duration = matrix.duration,
+                         .warmup = matrix.warmup,
+                         .rate = matrix.rate,
+                         .compression = matrix.compression});
+      }
+    }
+  }
+  return cells;
+}
+
+void report(Terminal& terminal, ListFormat format, const BenchCell& cell) {
+  terminal.data(format == ListFormat::kJson ? bench_json(cell) : bench_table(cell));
+  terminal.flush();
+}
+
+void progress(Terminal& terminal, const Workload& workload, std::string_view side, std::size_t run,
+              std::size_t runs) {
+  if (!terminal.status_is_tty()) return;
+  terminal.status(fmt::format("{} of {}: {}, {} in flight, {} group{}", run + 1, runs, side,
+                              workload.in_flight, workload.groups,
+                              workload.groups == 1 ? "" : "s"));
+}
+
+// For as long as this lives, a reader of the report that goes away leaves no files behind.
+class LastAct {
+ public:
+  LastAct(Terminal& terminal, std::function<void()> act) : terminal_(terminal) {
+    terminal_.set_last_act(std::move(act));
+  }
+  ~LastAct() { terminal_.set_last_act(nullptr); }
+  LastAct(const LastAct&) = delete;
+  LastAct& operator=(const LastAct&) = delete;
+
+ private:
+  Terminal& terminal_;
+};
+
+// What one cell of `bench append` works with.
+struct AppendBench {
+  Client& client;
+  Terminal& terminal;
+  const BenchAppendOptions& options;
+  LimitRig* limit;
+  const std::atomic<bool>& interrupted;
+};
+
+std::optional<double> server_cpu(Client& client) {
+  const auto stat = client.stat();
+  if (!stat) return std::nullopt;
+  return std::chrono::duration<double>(stat->cpu).count();
+}
+
+// The bare limit and the node by turns, so that both see the same weather.
+Result<BenchCell> measure(const AppendBench& bench, const Workload& workload,
+                          const BenchStreams& streams) {
+  std::vector<RunResult> appended;
+  std::vector<RunResult> limited;
+  std::optional<AckLedger> ledger;
+  if (bench.options.verify) ledger.emplace(streams.names().size());
+  const std::size_t runs = bench.options.matrix.repeat;
+  for (std::size_t run = 0; run < runs; ++run) {
+    if (bench.limit != nullptr) {
+      progress(bench.terminal, workload, "limit", run, runs);
+      TRY_ASSIGN(result, bench.limit->run(workload, bench.interrupted));
+      limited.push_back(std::move(result));
+    }
+    progress(bench.terminal, workload, "append", run, runs);
+    AppendLoad load(bench.client, streams.names(), workload, ledger ? &*ledger : nullptr);
+    TRY_ASSIGN(result, load.run([&bench] { return server_cpu(bench.client); }, bench.interrupted));
+    appended.push_back(std::move(result));
+  }
+  BenchCell cell{.workload = workload, .append = medians_of(appended), .limit = {}, .verified = {}};
+  if (bench.limit != nullptr) cell.limit = medians_of(limited);
+  if (ledger) {
+    TRY(read_back(bench.client, streams.names(), *ledger, bench.interrupted));
+    cell.verified = ledger->result();
+  }
+  return cell;
+}
+
+Result<BenchCell> measure_on_own_streams(const AppendBench& bench, const Workload& workload,
+                                         std::size_t cell_number) {
+  const auto& named = bench.options.stream;
+  auto streams = named ? BenchStreams::named(bench.client, *named)
+                       : BenchStreams::pinned(bench.client,
+                                              fmt::format("bench-{}-{}", ::getpid(), cell_number),
+                                              workload.groups);
+  if (!streams) return std::unexpected(streams.error());
+  auto cell = measure(bench, workload, *streams);
+  const auto removed = streams->remove(bench.client);
+  if (!removed && cell) {
+    bench.terminal.error(
+        fmt::format("the benchmark could not delete its streams: {}", removed.error().message()));
+  }
+  return cell;
+}
+
+bool is_loopback(std::string_view endpoint) {
+  return endpoint.starts_with("127.") || endpoint.starts_with("localhost:") ||
+         endpoint.starts_with("[::1]");
+}
+
+}  // namespace
+
+Result<void> check_matrix(const BenchMatrix& matrix) {
+  for (const std::size_t bytes : matrix.record_bytes) {
+    // A record is a little larger than its value.
+    constexpr std::size_t kOverhead = 64;
+    if (bytes < BenchValue::kBytesMin || bytes > kBenchRecordBytesMax - kOverhead) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--size {} is out of range; it goes from {} bytes to just below 1MiB",
+                              bytes, BenchValue::kBytesMin));
+    }
+  }
+  for (const std::size_t window : matrix.in_flight) {
+    if (window < 1 || window > kInFlightMax) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--in-flight {} is out of range; it goes from 1 to {}", window,
+                              kInFlightMax));
+    }
+  }
+  for (const std::size_t groups : matrix.groups) {
+    if (groups < 1 || groups > LimitDisk::kFilesMax) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("{} groups or files are out of range; it goes from 1 to {}", groups,
+                              LimitDisk::kFilesMax));
+    }
+  }
+  if (matrix.repeat < 1 || matrix.repeat > kRepeatMax) {
+    return fail(Errc::kInvalidArgument, fmt::format("--repeat goes from 1 to {}", kRepeatMax));
+  }
+  if (matrix.duration <= std::chrono::milliseconds(0)) {
+    return fail(Errc::kInvalidArgument, "--duration must be more than 0");
+  }
+  if (matrix.rate && !(*matrix.rate > 0)) {
+    return fail(Errc::kInvalidArgument, "--rate must be more than 0 records a second");
+  }
+  return {};
+}
+
+namespace {
+
+// The directory that holds the data directory, where it is on this machine and takes files.
+std::optional<std::string> beside_data(const std::string& endpoint, const NodeStat& stat) {
+  const std::filesystem::path data(stat.data_directory);
+  std::error_code ignored;
+  if (is_loopback(endpoint) && data.is_absolute() &&
+      std::filesystem::is_directory(data.parent_path(), ignored) &&
+      ::access(data.parent_path().c_str(), W_OK) == 0) {
+    return data.parent_path();
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::string limit_directory(const std::string& endpoint, const NodeStat& stat) {
+  std::error_code ignored;
+  return beside_data(endpoint, stat)
+      .value_or(std::filesystem::temp_directory_path(ignored).string());
+}
+
+Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std::string& endpoint,
+                                  const BenchAppendOptions& options,
+                                  const std::atomic<bool>& interrupted) {
+  TRY(check_matrix(options.matrix));
+  TRY_ASSIGN(stat, client.stat());
+  std::unique_ptr<LimitRig> limit;
+  std::string where = "no limit measured";
+  if (options.limit) {
+    const std::string directory = options.direct_dir.value_or(limit_directory(endpoint, stat));
+    TRY_ASSIGN(rig, LimitRig::make({.directory = directory,
+                                    .files = std::ranges::max(options.matrix.groups),
+                                    .replicas = 1,
+                                    .kind = LimitRig::Files::kRecycled}));
+    limit = std::move(rig);
+    where = "limit in " + directory;
+    if (!options.direct_dir && !beside_data(endpoint, stat)) {
+      terminal.error(
+          fmt::format("warning: the limit is measured in {}, but the node's data is in {}. If "
+                      "these are two disks, the comparison is useless: choose a directory on the "
+                      "node's disk with --direct-dir",
+                      directory, stat.data_directory));
+    }
+  }
+  terminal.status(fmt::format(
+      "node {} at {}, logd {}, data in {}; {}; every ack after fdatasync; median of {} runs of {}",
+      stat.node.value(), endpoint, stat.version, stat.data_directory, where, options.matrix.repeat,
+      human_duration(options.matrix.duration)));
+  const LastAct remove_files(terminal, [&limit] { limit.reset(); });
+  const AppendBench bench{.client = client,
+                          .terminal = terminal,
+                          .options = options,
+                          .limit = limit.get(),
+                          .interrupted = interrupted};
+  std::size_t cell_number = 0;
+  for (const Workload& workload : cells_of(options.matrix)) {
+    TRY_ASSIGN(cell, measure_on_own_streams(bench, workload, cell_number++));
+    report(terminal, options.matrix.format, cell);
+    if (cell.verified && cell.verified->broken > 0) {
+      return fail(Errc::kCorrupt, fmt::format("{} acknowledged records are not at their offsets",
+                                              cell.verified->broken));
+    }
+  }
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_bench_limit(Terminal& terminal, const BenchLimitOptions& options,
+                                 const std::atomic<bool>& interrupted) {
+  TRY(check_matrix(options.matrix));
+  if (options.replicas < 1 || options.replicas > LimitRig::kReplicasMax) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--replicas goes from 1 to {}", LimitRig::kReplicasMax));
+  }
+  TRY_ASSIGN(rig, LimitRig::make({.directory = options.directory,
+                                  .files = std::ranges::max(options.matrix.groups),
+                                  .replicas = options.replicas,
+                                  .kind = options.fresh ? LimitRig::Files::kFresh
+                                                        : LimitRig::Files::kRecycled}));
+  terminal.status(fmt::format(
+      "no log: {} replica{} on loopback, files in {}; every ack after fdatasync on a majority; "
+      "median of {} runs of {}",
+      options.replicas, options.replicas == 1 ? "" : "s", options.directory, options.matrix.repeat,
+      human_duration(options.matrix.duration)));
+  const LastAct remove_files(terminal, [&rig] { rig.reset(); });
+  for (const Workload& workload : cells_of(options.matrix)) {
+    std::vector<RunResult> runs;
+    for (std::size_t run = 0; run < options.matrix.repeat; ++run) {
+      progress(terminal, workload, "limit", run, options.matrix.repeat);
+      TRY_ASSIGN(result, rig->run(workload, interrupted));
+      runs.push_back(std::move(result));
+    }
+    report(terminal, options.matrix.format,
+           {.workload = workload, .append = {}, .limit = medians_of(runs), .verified = {}});
+  }
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_bench_read(Client& client, Terminal& terminal, const BenchReadOptions& options,
+                                const std::atomic<bool>& interrupted) {
+  std::vector<RunResult> runs;
+  for (std::size_t run = 0; run < options.repeat; ++run) {
+    TRY_ASSIGN(result, run_read_load(client, options.stream, interrupted));
+    runs.push_back(std::move(result));
+  }
+  const Medians medians = medians_of(runs);
+  const ReadReport found{.stream = options.stream,
+                         .runs = runs.size(),
+                         .records = runs.empty() ? 0 : runs.back().records,
+                         .bytes = runs.empty() ? 0 : runs.back().bytes,
+                         .records_per_second = medians.records_per_second,
+                         .megabytes_per_second = medians.megabytes_per_second};
+  terminal.data(options.format == ListFormat::kJson ? read_json(found) : read_table(found));
+  terminal.flush();
+  return ExitCode::kOk;
+}
+
+namespace {
+
+namespace json = boost::json;
+
+std::string title(const Workload& workload) {
+  std::string text =
+      fmt::format("{} records, {} in flight, {} group{}", human_bytes(workload.record_bytes),
+                  workload.in_flight, workload.groups, workload.groups == 1 ? "" : "s");
+  if (workload.compression != Codec::kNone) {
+    text += fmt::format(", {}", codec_name(workload.compression));
+  }
+  if (workload.rate) {
+    text += fmt::format(", {} a second (latency from the intended start)",
+                        grouped(static_cast<std::uint64_t>(*workload.rate)));
+  }
+  return text + "\n";
+}
+
+std::string cpu_text(const std::optional<double>& cpu) {
+  return cpu ? fmt::format("{:.2f}", *cpu) : std::string("-");
+}
+
+std::string row(std::string_view name, const Medians& m) {
+  return fmt::format("  {:<7}{:>12}{:>9.1f}{:>9.0f}{:>9.0f}{:>9.0f}{:>10.0f}{:>9.0f}{:>10}{}{}\n",
+                     name, grouped(static_cast<std::uint64_t>(std::llround(m.records_per_second))),
+                     m.megabytes_per_second, m.p50, m.p90, m.p99, m.p999, m.max,
+                     cpu_text(m.cpu_per_million), m.note.empty() ? "" : "  ", m.note);
+}
+
+double ratio(double value, double of) { return of > 0 ? value / of : 0; }
+
+std::string ratio_row(const Medians& append, const Medians& limit) {
+  std::optional<double> cpu;
+  if (append.cpu_per_million && limit.cpu_per_million) {
+    cpu = ratio(*append.cpu_per_million, *limit.cpu_per_million);
+  }
+  return fmt::format("  {:<7}{:>12.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>10.2f}{:>9.2f}{:>10}\n",
+                     "ratio", ratio(append.records_per_second, limit.records_per_second),
+                     ratio(append.megabytes_per_second, limit.megabytes_per_second),
+                     ratio(append.p50, limit.p50), ratio(append.p90, limit.p90),
+                     ratio(append.p99, limit.p99), ratio(append.p999, limit.p999),
+                     ratio(append.max, limit.max), cpu_text(cpu));
+}
+
+json::object json_medians(const Medians& m) {
+  json::object out;
+  out["runs"] = m.runs;
+  out["records_per_second"] = m.records_per_second;
+  out["megabytes_per_second"] = m.megabytes_per_second;
+  out["latency_us"] = json::object{
+      {"p50", m.p50}, {"p90", m.p90}, {"p99", m.p99}, {"p99.9", m.p999}, {"max", m.max}};
+  if (m.cpu_per_million) out["server_cpu_seconds_per_million"] = *m.cpu_per_million;
+  if (!m.note.empty()) out["note"] = json::string(m.note.data(), m.note.size());
+  return out;
+}
+
+}  // namespace
+
+std::string bench_table(const BenchCell& cell) {
+  std::string out = title(cell.workload);
+  out += fmt::format("  {:<7}{:>12}{:>9}{:>9}{:>9}{:>9}{:>10}{:>9}{:>10}\n", "", "records/s",
+                     "MB/s", "p50 us", "p90 us", "p99 us", "p99.9 us", "max us", "CPU s/1M");
+  if (cell.append) out += row("append", *cell.append);
+  if (cell.limit) out += row("limit", *cell.limit);
+  if (cell.append && cell.limit) out += ratio_row(*cell.append, *cell.limit);
+  if (cell.verified) {
+    const AckLedger::Result& verified = *cell.verified;
+    out += fmt::format("  verified: {} acknowledged, {} read back in place, {} not",
+                       grouped(verified.acknowledged), grouped(verified.kept),
+                       grouped(verified.broken));
+    if (verified.unchecked > 0) {
+      out += fmt::format(", {} not checked for lack of memory", grouped(verified.unchecked));
+    }
+    out += "\n";
+  }
+  return out;
+}
+
+std::string bench_json(const BenchCell& cell) {
+  json::object out;
+  out["record_bytes"] = cell.workload.record_bytes;
+  out["in_flight"] = cell.workload.in_flight;
+  out["groups"] = cell.workload.groups;
+  out["duration_ms"] = cell.workload.duration.count();
+  const std::string_view codec = codec_name(cell.workload.compression);
+  out["compression"] = json::string(codec.data(), codec.size());
+  if (cell.workload.rate) out["rate"] = *cell.workload.rate;
+  if (cell.append) out["append"] = json_medians(*cell.append);
+  if (cell.limit) out["limit"] = json_medians(*cell.limit);
+  if (cell.append && cell.limit) {
+    out["ratio"] = json::object{{"records_per_second", ratio(cell.append->records_per_second,
+                                                             cell.limit->records_per_second)},
+                                {"p50", ratio(cell.append->p50, cell.limit->p50)},
+                                {"p99", ratio(cell.append->p99, cell.limit->p99)}};
+  }
+  if (cell.verified) {
+    out["verified"] = json::object{{"acknowledged", cell.verified->acknowledged},
+                                   {"kept", cell.verified->kept},
+                                   {"broken", cell.verified->broken},
+                                   {"unchecked", cell.verified->unchecked}};
+  }
+  return json::serialize(out) + "\n";
+}
+
+std::string read_table(const ReadReport& report) {
+  return fmt::format(
+      "{}: {} records, {}, median of {} runs\n  {} records/s, {:.1f} MB/s ({:.2f} GB/s)\n",
+      report.stream, grouped(report.records), human_bytes(report.bytes), report.runs,
+      grouped(static_cast<std::uint64_t>(std::llround(report.records_per_second))),
+      report.megabytes_per_second, report.megabytes_per_second / 1000);
+}
+
+std::string read_json(const ReadReport& report) {
+  const json::object out = {{"stream", json::string(report.stream.data(), report.stream.size())},
+                            {"runs", report.runs},
+                            {"records", report.records},
+                            {"bytes", report.bytes},
+                            {"records_per_second", report.records_per_second},
+                            {"megabytes_per_second", report.megabytes_per_second}};
+  return json::serialize(out) + "\n";
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,107 @@
+#pragma once
+
+// `logctl bench`: runs the measurements of cli/bench and prints them.
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cli/bench/node_load.h"
+#include "cli/bench/workload.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "storage/format/compression.h"
+
+namespace lignum::cli {
+
+// The verbs `bench append`, `bench limit` and `bench read`.
+
+inline constexpr std::size_t kRepeatMax = 1000;
+
+// The workloads of a benchmark: every combination of sizes, windows and groups is measured.
+struct BenchMatrix {
+  std::vector<std::size_t> record_bytes = {100};
+  std::vector<std::size_t> in_flight = {64};
+  // For `bench limit`: files.
+  std::vector<std::size_t> groups = {1};
+  std::chrono::milliseconds duration{3000};
+  std::chrono::milliseconds warmup{300};
+  std::size_t repeat = 5;
+  std::optional<double> rate;
+  Codec compression = Codec::kNone;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct BenchAppendOptions {
+  BenchMatrix matrix;
+  // The stream to append to. It is created if it does not exist, and kept. Empty: the benchmark
+  // creates its own streams and deletes them afterwards.
+  std::optional<std::string> stream;
+  // Directory that the limit writes to.
+  std::optional<std::string> direct_dir;
+  bool limit = true;
+  bool verify = false;
+};
+
+struct BenchLimitOptions {
+  BenchMatrix matrix;
+  std::string directory;
+  std::size_t replicas = 1;
+  bool fresh = false;
+};
+
+struct BenchReadOptions {
+  std::string stream;
+  std::size_t repeat = 5;
+  ListFormat format = ListFormat::kTable;
+};
+
+// kInvalidArgument if a workload cannot be measured: a record is too small or too large, a window
+// is empty or above kInFlightMax, there are too many groups, or the rate is not positive.
+[[nodiscard]] Result<void> check_matrix(const BenchMatrix& matrix);
+
+// The default directory of the limit: beside the node's data if that is on this machine, otherwise
+// the directory for temporary files.
+[[nodiscard]] std::string limit_directory(const std::string& endpoint, const NodeStat& stat);
+
+[[nodiscard]] Result<ExitCode> run_bench_append(Client& client, Terminal& terminal,
+                                                const std::string& endpoint,
+                                                const BenchAppendOptions& options,
+                                                const std::atomic<bool>& interrupted);
+// Does not need a node.
+[[nodiscard]] Result<ExitCode> run_bench_limit(Terminal& terminal, const BenchLimitOptions& options,
+                                               const std::atomic<bool>& interrupted);
+[[nodiscard]] Result<ExitCode> run_bench_read(Client& client, Terminal& terminal,
+                                              const BenchReadOptions& options,
+                                              const std::atomic<bool>& interrupted);
+
+// The results of one workload, measured on a node, on the limit, or on both.
+struct BenchCell {
+  Workload workload;
+  std::optional<Medians> append;
+  std::optional<Medians> limit;
+  std::optional<AckLedger::Result> verified;
+};
+
+// Returns a title, a heading, a line for each of the two, and their ratio.
+[[nodiscard]] std::string bench_table(const BenchCell& cell);
+// One line.
+[[nodiscard]] std::string bench_json(const BenchCell& cell);
+
+struct ReadReport {
+  std::string stream;
+  std::size_t runs = 0;
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  double records_per_second = 0;
+  double megabytes_per_second = 0;
+};
+[[nodiscard]] std::string read_table(const ReadReport& report);
+[[nodiscard]] std::string read_json(const ReadReport& report);
+
+}  // namespace lignum::cli

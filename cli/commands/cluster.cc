@@ -1,0 +1,333 @@
+// `logctl cluster status` and `cluster watch`: the state of a cluster, and a line for each change.
+
+#include "cli/commands/cluster.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <expected>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/output/exit_code.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/verbs.h"
+#include "net/client/client.h"
+#include "net/cluster/cluster_view.h"
+#include "net/reading/pause.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// Waits for changes in a cluster.
+//
+// A node reports changes of nodes and streams at once. Leaders are not in the catalogue, and a node
+// that is down reports nothing, so the caller must look at all nodes once a second, too.
+class ChangeWait {
+ public:
+  // `access` as in net/cluster/cluster_view.h.
+  explicit ChangeWait(ClientOptions access) : access_(std::move(access)) {}
+
+  // Blocks until nodes or streams have changed since the last call, and for at most a second.
+  // Returns a client that can be asked for them; an error if no node answers. The first call
+  // returns at once.
+  [[nodiscard]] Result<std::unique_ptr<Client>> next(const std::vector<ClusterMember>& members);
+
+ private:
+  const ClientOptions access_;
+  Epoch known_;
+};
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+constexpr milliseconds kChangeWaitMax{1'000};
+// Changes come in bursts, for example when a script creates streams.
+constexpr milliseconds kChangeBurst{100};
+
+Result<std::unique_ptr<Client>> ChangeWait::next(const std::vector<ClusterMember>& members) {
+  const auto end = steady_clock::now() + kChangeWaitMax;
+  auto client = connect_to_any(members, access_, kChangeWaitMax);
+  const Result<Epoch> epoch =
+      client ? (*client)->wait_for_change(known_) : std::unexpected(client.error());
+  if (epoch && std::exchange(known_, *epoch) != *epoch) {
+    pause_for(kChangeBurst);
+    return client;
+  }
+  // Nodes that are down, overloaded or of an older version do not wait.
+  const auto rest = std::chrono::duration_cast<milliseconds>(end - steady_clock::now());
+  if (rest.count() > 0) pause_for(rest);
+  return client;
+}
+
+ClusterChange node_change(std::string_view kind, NodeId node, std::string_view what) {
+  return {.kind = kind, .text = fmt::format("node {} {}", node.value(), what), .node = node};
+}
+
+ClusterChange stream_change(std::string_view kind, const std::string& name, std::string_view what) {
+  return {.kind = kind, .text = fmt::format("stream {} {}", name, what), .stream = name};
+}
+
+}  // namespace
+
+std::vector<ClusterChange> ClusterChanges::update(const std::vector<NodeView>& nodes,
+                                                  const std::vector<StreamDescription>& streams) {
+  found_.clear();
+  update_nodes(nodes);
+  update_leaders(groups_of(nodes));
+  update_streams(streams);
+  if (std::exchange(first_, false)) {
+    std::erase_if(found_, [](const ClusterChange& each) { return each.kind != "node_silent"; });
+  }
+  return std::exchange(found_, {});
+}
+
+void ClusterChanges::update_nodes(const std::vector<NodeView>& nodes) {
+  std::map<NodeId, bool> now;
+  for (const NodeView& node : nodes) {
+    const NodeId id = node.member.node;
+    const bool answers = node.stat.has_value();
+    const auto before = nodes_.find(id);
+    // A node that joins is a member before it answers.
+    if (before == nodes_.end() && !answers && !first_) continue;
+    now[id] = answers;
+    if (before == nodes_.end() && answers) {
+      found_.push_back(node_change("node_joined", id, "joined"));
+    } else if (answers && !before->second) {
+      found_.push_back(node_change("node_back", id, "answers again"));
+    } else if (!answers && (before == nodes_.end() || before->second)) {
+      found_.push_back(node_change("node_silent", id, "does not answer"));
+    }
+  }
+  for (const auto& [id, answered] : nodes_) {
+    if (!now.contains(id)) found_.push_back(node_change("node_removed", id, "was removed"));
+  }
+  nodes_ = std::move(now);
+}
+
+void ClusterChanges::update_leaders(const std::vector<GroupView>& groups) {
+  for (const GroupView& group : groups) {
+    if (!group.leader) continue;
+    const auto [known, added] = leaders_.try_emplace(group.group, *group.leader);
+    if (!added && known->second == *group.leader) continue;
+    known->second = *group.leader;
+    found_.push_back(
+        {.kind = "leader_moved",
+         .text = fmt::format("node {} leads group {}", group.leader->value(), group.group.value()),
+         .node = group.leader,
+         .group = group.group});
+  }
+}
+
+void ClusterChanges::update_streams(const std::vector<StreamDescription>& streams) {
+  std::map<StreamId, std::string> now;
+  for (const StreamDescription& stream : streams) now.emplace(stream.id, stream.name);
+  for (const auto& [id, name] : streams_) {
+    if (!now.contains(id)) found_.push_back(stream_change("stream_deleted", name, "was deleted"));
+  }
+  for (const auto& [id, name] : now) {
+    if (!streams_.contains(id)) {
+      found_.push_back(stream_change("stream_created", name, "was created"));
+    }
+  }
+  streams_ = std::move(now);
+}
+
+namespace {
+
+// `logctl cluster status` asks every node for its state and shows them on one screen.
+
+constexpr std::chrono::milliseconds kSettle{500};
+
+bool is_drained(const NodeView& node, const std::vector<NodeView>& nodes,
+                const std::vector<GroupView>& groups) {
+  return node.member.draining && groups_left(nodes, groups, node.member.node) == 0;
+}
+
+// The one thing that an operator wants to know.
+std::string verdict(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
+  const int spare = spare_nodes(groups);
+  const std::string count = fmt::format("{} node{}", nodes.size(), nodes.size() == 1 ? "" : "s");
+  if (spare < 0) {
+    return count + (std::ranges::any_of(groups, &GroupView::has_quorum)
+                        ? ": some groups have no quorum, and refuse appends"
+                        : ": too few of them answer, appends are refused");
+  }
+  if (spare > 0) return fmt::format("{}: can lose {} of them", count, spare);
+  const bool all_up = std::ranges::all_of(
+      nodes, [&](const NodeView& node) { return node.stat || is_drained(node, nodes, groups); });
+  if (!all_up) return count + ": can lose no more; start those that do not answer";
+  const auto staying =
+      std::ranges::count_if(nodes, [](const auto& node) { return !node.member.draining; });
+  if (staying > 2) {
+    return count + ": can lose none yet; wait until all have copied the records";
+  }
+  if (staying == 1 && nodes.size() > 1) {
+    return count + ": can lose none; the cluster is shrinking to one node";
+  }
+  return fmt::format("{}: can lose none; start {} with 'logd --join HOST:PORT'", count,
+                     staying == 1 ? "two more" : "a third");
+}
+
+std::string state_of(const NodeView& node, const std::vector<NodeView>& all) {
+  const NodeStat& stat = *node.stat;
+  const bool halted = std::ranges::any_of(
+      stat.groups, [](const NodeGroupStat& group) { return !group.damage.empty(); });
+  if (halted) return "damaged";
+  if (stat.disk_full) return "disk full";
+  if (const auto percent = percent_rebuilt(node, all))
+    return fmt::format("rebuilding {} %", *percent);
+  if (!node.member.draining) return "ok";
+  return groups_held(node) > 0 ? "draining" : "drained";
+}
+
+std::string table_of(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
+  Table table(
+      {"NODE", "ADDRESS", "STATE", "GROUPS", "LEADS", "BEHIND", "DISK FREE", "UP", "VERSION"});
+  for (const NodeView& node : nodes) {
+    const std::string id = std::to_string(node.member.node.value());
+    if (!node.stat) {
+      table.add({id, node.member.address, "no answer", "-", "-", "-", "-", "-", "-"});
+      continue;
+    }
+    const NodeStat& stat = *node.stat;
+    table.add({id, node.member.address, state_of(node, nodes), std::to_string(groups_held(node)),
+               std::to_string(groups_led(node, groups)),
+               std::to_string(entries_behind(node, nodes)), human_bytes(stat.disk_free_bytes),
+               human_duration(stat.uptime), stat.version});
+  }
+  return table.text();
+}
+
+// Below the verdict.
+std::string remarks(const std::vector<NodeView>& nodes, const std::vector<GroupView>& groups) {
+  std::string text;
+  for (const std::string& line : wait_reasons(nodes, groups)) text += line + "\n";
+  for (const NodeView& node : nodes) {
+    if (!is_drained(node, nodes, groups)) continue;
+    text += fmt::format("node {0} is drained: {1}run 'logctl node remove {0}'\n",
+                        node.member.node.value(), node.stat ? "stop it, then " : "");
+  }
+  for (const std::string& line : wrong_clocks(nodes)) {
+    text += line + ": check the time service there (timedatectl)\n";
+  }
+  if (const std::string open = open_nodes(nodes); !open.empty()) text += open + "\n";
+  for (const NodeView& node : nodes) {
+    const NodeCertificateStat* const certificate = certificate_of(node);
+    if (certificate == nullptr || certificate->trouble.empty()) continue;
+    text += fmt::format("node {}: {}\n", node.member.node.value(), certificate->trouble);
+  }
+  for (const std::string& line : backup_lines(nodes)) text += line + "\n";
+  const auto starting = std::ranges::count_if(groups, &GroupView::starting);
+  if (starting > 0) text += fmt::format("{} new groups are starting\n", starting);
+  return text;
+}
+
+ExitCode show_status(const Session& session, const std::vector<ClusterMember>& members,
+                     ListFormat format) {
+  Terminal& terminal = session.terminal;
+  const ClientOptions access = session.global.access.client();
+  std::vector<NodeView> nodes = ask_all(members, access);
+  const bool all_up = std::ranges::all_of(nodes, [](const auto& node) { return !!node.stat; });
+  if (all_up && spare_nodes(groups_of(nodes)) < 0) {
+    // The nodes are asked one after the other. A new group may have started in between, and be
+    // missing in the first answers.
+    pause_for(kSettle);
+    nodes = ask_all(members, access);
+  }
+  const std::vector<GroupView> groups = groups_of(nodes);
+  const int spare = spare_nodes(groups);
+  if (format == ListFormat::kJson) {
+    terminal.data(boost::json::serialize(json_cluster(nodes, groups)) + "\n");
+  } else {
+    terminal.data(verdict(nodes, groups) + "\n" + remarks(nodes, groups) + "\n" +
+                  table_of(nodes, groups));
+  }
+  const bool all_led = std::ranges::all_of(
+      groups, [](const GroupView& group) { return group.leader || group.starting; });
+  const bool all_valid = std::ranges::all_of(nodes, [](const NodeView& node) {
+    return certificate_of(node) == nullptr || certificate_of(node)->valid;
+  });
+  return all_led && all_up && all_valid && spare >= 0 ? ExitCode::kOk : ExitCode::kUnhealthy;
+}
+
+}  // namespace
+
+Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options) {
+  TRY_ASSIGN(members, session.client.members());
+  if (!options.watch) return show_status(session, members, options.format);
+  ChangeWait wait(session.global.access.client());
+  while (!session.interrupted) {
+    // Clears the screen.
+    if (session.terminal.data_is_tty()) session.terminal.data("\033[H\033[2J");
+    show_status(session, members, options.format);
+    session.terminal.flush();
+    // If no node answers, the last known members are kept.
+    const auto client = wait.next(members);
+    if (!client) continue;
+    if (auto now = (*client)->members()) members = *std::move(now);
+  }
+  return ExitCode::kInterrupted;
+}
+
+namespace {
+
+// `logctl cluster watch`: a line for each change in the cluster.
+
+namespace json = boost::json;
+
+void print(const Session& session, const ClusterChange& change, ListFormat format) {
+  Terminal& terminal = session.terminal;
+  const TimeUs now = std::chrono::duration_cast<std::chrono::microseconds>(
+                         std::chrono::system_clock::now().time_since_epoch())
+                         .count();
+  if (format != ListFormat::kJson) {
+    terminal.data(fmt::format("{} {}\n", short_time(now, session.global.zone), change.text));
+    return;
+  }
+  json::object out;
+  out["time"] = rfc3339(now, Zone::kUtc);
+  out["change"] = change.kind;
+  if (change.node) out["node"] = change.node->value();
+  if (change.group) out["group"] = change.group->value();
+  if (change.stream) out["stream"] = *change.stream;
+  terminal.data(json::serialize(out) + "\n");
+}
+
+}  // namespace
+
+Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) {
+  TRY_ASSIGN(members, session.client.members());
+  TRY_ASSIGN(streams, session.client.list_streams());
+  session.terminal.status(fmt::format("watching {} node{}; Ctrl-C ends", members.size(),
+                                      members.size() == 1 ? "" : "s"));
+  ClusterChanges changes;
+  const ClientOptions access = session.global.access.client();
+  ChangeWait wait(access);
+  while (!session.interrupted) {
+    for (const ClusterChange& change : changes.update(ask_all(members, access), streams)) {
+      print(session, change, options.format);
+    }
+    session.terminal.flush();
+    // If no node answers, the last known members and streams are kept.
+    const auto client = wait.next(members);
+    if (!client) continue;
+    if (auto now = (*client)->members()) members = *std::move(now);
+    if (auto now = (*client)->list_streams()) streams = *std::move(now);
+  }
+  return ExitCode::kInterrupted;
+}
+
+}  // namespace lignum::cli

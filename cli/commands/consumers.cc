@@ -1,0 +1,347 @@
+// `logctl consumers ...`: list, describe, move and delete the consumer groups of Kafka clients.
+//
+// Clients choose the names of consumer groups and members, so these may contain any bytes.
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/string.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/output/exit_code.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/config/text_file.h"
+#include "cli/verbs.h"
+#include "net/client/client.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/utf8.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace json = boost::json;
+using Shard = ConsumerGroup::Shard;
+
+std::string counted(std::size_t count, const char* noun) {
+  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
+
+std::string cell(const std::string& text) { return text.empty() ? "-" : visible(text); }
+
+std::string offset_cell(std::optional<Offset> offset) {
+  return offset ? std::to_string(offset->value()) : "-";
+}
+
+json::string json_text(const std::string& text) {
+  return json::string(is_utf8(text) ? text : visible(text));
+}
+
+// How far a consumer group is behind in some shards.
+struct Lag {
+  // The sum, and the worst shard.
+  std::uint64_t records = 0;
+  TimeUs time_us = 0;
+  // A shard has an offset.
+  bool committed = false;
+  // A shard has records but no offset, so the real lag may be larger.
+  bool partial = false;
+  bool unavailable = false;
+
+  [[nodiscard]] bool known() const { return committed && !unavailable; }
+};
+
+Lag lag_of(std::span<const Shard> shards) {
+  Lag lag;
+  for (const Shard& shard : shards) {
+    lag.records += shard.lag_records;
+    lag.time_us = std::max(lag.time_us, shard.lag_us);
+    if (shard.committed) lag.committed = true;
+    if (!shard.committed && shard.next > shard.start) lag.partial = true;
+    if (shard.unavailable) lag.unavailable = true;
+  }
+  return lag;
+}
+
+std::chrono::milliseconds lag_time(const Lag& lag) {
+  return std::chrono::ceil<std::chrono::milliseconds>(std::chrono::microseconds(lag.time_us));
+}
+
+std::string lag_cell(const Lag& lag, const std::string& value) {
+  if (!lag.known()) return lag.unavailable ? "?" : "-";
+  return lag.partial ? value + "+" : value;
+}
+
+std::string records_cell(const Lag& lag) { return lag_cell(lag, grouped(lag.records)); }
+
+std::string time_cell(const Lag& lag) {
+  using std::chrono::seconds;
+  const std::chrono::milliseconds time = lag_time(lag);
+  return lag_cell(lag,
+                  human_duration(time < seconds(1) ? time : std::chrono::floor<seconds>(time)));
+}
+
+void add_lag(const Lag& lag, json::object& out) {
+  if (!lag.known()) return;
+  out["lag_records"] = lag.records;
+  out["lag_ms"] = lag_time(lag).count();
+  if (lag.partial) out["lag_partial"] = true;
+}
+
+std::set<std::string> streams_of(const ConsumerGroup& group) {
+  std::set<std::string> streams;
+  for (const Shard& shard : group.shards) streams.insert(shard.stream);
+  return streams;
+}
+
+json::object json_summary(const ConsumerGroup& group) {
+  json::array streams;
+  for (const std::string& stream : streams_of(group)) streams.emplace_back(json_text(stream));
+  json::object out;
+  out["name"] = json_text(group.name);
+  out["state"] = json_text(group.state);
+  out["members"] = group.members.size();
+  out["streams"] = std::move(streams);
+  if (!group.protocol.empty()) out["protocol"] = json_text(group.protocol);
+  if (group.active != 0) out["active"] = rfc3339(group.active, Zone::kUtc);
+  add_lag(lag_of(group.shards), out);
+  return out;
+}
+
+json::object json_details(const ConsumerGroup& group) {
+  json::array members;
+  for (const ConsumerGroup::Member& member : group.members) {
+    json::object out = {{"id", json_text(member.id)},
+                        {"client", json_text(member.client)},
+                        {"host", json_text(member.host)}};
+    if (!member.instance.empty()) out["instance"] = json_text(member.instance);
+    members.push_back(std::move(out));
+  }
+  json::array shards;
+  for (const Shard& shard : group.shards) {
+    json::object out = {{"stream", json_text(shard.stream)}, {"shard", shard.number.value()}};
+    if (shard.committed) out["committed"] = shard.committed->value();
+    if (shard.unavailable) {
+      out["unavailable"] = json_text(shard.unavailable->describe());
+    } else {
+      out.insert({{"start", shard.start.value()}, {"next", shard.next.value()}});
+    }
+    add_lag(lag_of({&shard, 1}), out);
+    if (!shard.member.empty()) out["member"] = json_text(shard.member);
+    shards.push_back(std::move(out));
+  }
+  json::object out = json_summary(group);
+  out["members"] = std::move(members);
+  out["shards"] = std::move(shards);
+  return out;
+}
+
+// Prints why lags are unknown, once for each stream, and returns the exit code for that.
+ExitCode report_unknown_lags(Terminal& terminal, std::span<const ConsumerGroup> groups) {
+  ExitCode code = ExitCode::kOk;
+  std::set<std::string> reported;
+  for (const ConsumerGroup& group : groups) {
+    for (const Shard& shard : group.shards) {
+      if (!shard.unavailable || !reported.insert(shard.stream).second) continue;
+      terminal.flush();
+      terminal.error(fmt::format("the lag in {}/{} is unknown: {}", shard.stream,
+                                 shard.number.value(), shard.unavailable->message()));
+      code = exit_code(shard.unavailable->code());
+    }
+  }
+  return code;
+}
+
+std::string headline(const ConsumerGroup& group, Zone zone) {
+  std::string text = fmt::format("{}: {}, {}", visible(group.name), group.state,
+                                 counted(group.members.size(), "member"));
+  if (!group.members.empty() && !group.protocol.empty()) {
+    text += ", assigned by " + visible(group.protocol);
+  }
+  if (group.active != 0) text += ", last active " + short_time(group.active, zone);
+  return text + "\n";
+}
+
+std::string members_table(const ConsumerGroup& group) {
+  Table table({"MEMBER", "CLIENT", "INSTANCE", "HOST", "SHARDS"});
+  for (const ConsumerGroup::Member& member : group.members) {
+    table.add({cell(member.id), cell(member.client), cell(member.instance), cell(member.host),
+               std::to_string(std::ranges::count(group.shards, member.id, &Shard::member))});
+  }
+  return table.text();
+}
+
+std::string shards_table(const ConsumerGroup& group) {
+  Table table({"STREAM", "SHARD", "COMMITTED", "END", "LAG", "LAG TIME", "MEMBER"});
+  for (const Shard& shard : group.shards) {
+    const Lag lag = lag_of({&shard, 1});
+    table.add({shard.stream, std::to_string(shard.number.value()), offset_cell(shard.committed),
+               shard.unavailable ? "?" : offset_cell(shard.next), records_cell(lag), time_cell(lag),
+               cell(shard.member)});
+  }
+  return table.text();
+}
+
+// The lag counts only records that exist, so it does not show these cases.
+void report_offsets_outside(Terminal& terminal, const ConsumerGroup& group) {
+  for (const Shard& shard : group.shards) {
+    if (shard.unavailable || !shard.committed) continue;
+    if (*shard.committed < shard.start) {
+      terminal.status(fmt::format("{}/{}: {} expired or got trimmed before being read",
+                                  shard.stream, shard.number.value(),
+                                  counted(shard.start - *shard.committed, "record")));
+    } else if (*shard.committed > shard.next) {
+      terminal.status(fmt::format("{}/{}: the committed offset is above the end of the shard",
+                                  shard.stream, shard.number.value()));
+    }
+  }
+}
+
+Result<ConsumerGroup> find_consumers(Client& client, const std::string& name) {
+  auto found = client.list_consumers(name);
+  if (found) return std::move(found->groups.front());
+  if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
+  return fail(Errc::kNotFound, found.error().message() + "; 'logctl consumers ls' lists them");
+}
+
+Result<void> check_no_members(const ConsumerGroup& group) {
+  if (group.members.empty()) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("consumer group '{}' has {}; stop its consumers first. One that was "
+                          "killed remains a member until its session.timeout.ms has passed",
+                          group.name, counted(group.members.size(), "member")));
+}
+
+Result<TailStart> seek_target(const ConsumersSeekOptions& options) {
+  if (!options.cursor_file) return options.to;
+  TRY_ASSIGN(cursor, load_cursor(*options.cursor_file));
+  if (!cursor) return fail(Errc::kIo, fmt::format("there is no file '{}'", *options.cursor_file));
+  return TailStart{.kind = TailStart::Kind::kCursor, .cursor = *std::move(cursor)};
+}
+
+void print_moves(Terminal& terminal, const ConsumersSeekOptions& options,
+                 const ConsumerGroup& before, const std::vector<ConsumerOffset>& offsets) {
+  const std::string& stream = options.seek.stream;
+  Table table({"STREAM", "SHARD", "OLD", "NEW"});
+  for (const ConsumerOffset& moved : offsets) {
+    const auto known = std::ranges::find_if(before.shards, [&](const Shard& shard) {
+      return shard.number == moved.shard && shard.stream == stream;
+    });
+    const auto old = known == before.shards.end() ? std::nullopt : known->committed;
+    if (options.format == ListFormat::kJson) {
+      json::object out = {{"stream", json_text(stream)}, {"shard", moved.shard.value()}};
+      if (old) out["old"] = old->value();
+      out["new"] = moved.offset.value();
+      terminal.data(json::serialize(out) + "\n");
+    } else {
+      table.add({stream, std::to_string(moved.shard.value()), offset_cell(old),
+                 offset_cell(moved.offset)});
+    }
+  }
+  if (options.format == ListFormat::kTable) terminal.data(table.text());
+}
+
+}  // namespace
+
+Outcome run_consumers_list(Session& session, const ConsumersListOptions& options) {
+  TRY_ASSIGN(list, session.client.list_consumers({}));
+  const std::vector<ConsumerGroup>& groups = list.groups;
+  if (options.format == ListFormat::kJson) {
+    for (const ConsumerGroup& group : groups) {
+      session.terminal.data(json::serialize(json_summary(group)) + "\n");
+    }
+  } else if (groups.empty()) {
+    if (!list.missing) {
+      session.terminal.status("no consumer groups, or none on which you have the right 'group'");
+    }
+  } else {
+    Table table({"CONSUMER GROUP", "STATE", "MEMBERS", "LAG", "LAG TIME", "STREAMS"});
+    for (const ConsumerGroup& group : groups) {
+      const Lag lag = lag_of(group.shards);
+      table.add({visible(group.name), group.state, std::to_string(group.members.size()),
+                 records_cell(lag), time_cell(lag),
+                 cell(fmt::format("{}", fmt::join(streams_of(group), ", ")))});
+    }
+    session.terminal.data(table.text());
+  }
+  const ExitCode code = report_unknown_lags(session.terminal, groups);
+  if (!list.missing) return code;
+  session.terminal.flush();
+  session.terminal.error(list.missing->message());
+  return exit_code(list.missing->code());
+}
+
+Outcome run_consumers_describe(Session& session, const ConsumersDescribeOptions& options) {
+  TRY_ASSIGN(group, find_consumers(session.client, options.name));
+  Terminal& terminal = session.terminal;
+  if (options.format == ListFormat::kJson) {
+    terminal.data(json::serialize(json_details(group)) + "\n");
+  } else {
+    terminal.data(headline(group, session.global.zone));
+    if (!group.members.empty()) terminal.data("\n" + members_table(group));
+    if (!group.shards.empty()) terminal.data("\n" + shards_table(group));
+    report_offsets_outside(terminal, group);
+  }
+  return report_unknown_lags(terminal, {&group, 1});
+}
+
+Outcome run_consumers_seek(Session& session, const ConsumersSeekOptions& options) {
+  const ConsumerSeek& seek = options.seek;
+  TRY_ASSIGN(to, seek_target(options));
+  const auto found = find_consumers(session.client, seek.name);
+  if (!found && found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
+  const ConsumerGroup before = found.value_or(ConsumerGroup());
+  const Result<void> idle = check_no_members(before);
+  if (!seek.dry_run) TRY(idle);
+  const std::string what = fmt::format("consumer group '{}'", visible(seek.name));
+  const auto offsets = session.client.seek_consumers(seek, to);
+  if (!offsets) return explain(offsets.error(), {.what = what, .done = "moved"});
+  print_moves(session.terminal, options, before, *offsets);
+  const char* const done = found ? "moved" : "created with these offsets";
+  session.terminal.status(seek.dry_run
+                              ? fmt::format("{} would be {} (not done: --dry-run)", what, done)
+                              : fmt::format("{} is {}", what, done));
+  if (!idle) session.terminal.status("but " + visible(idle.error().message()));
+  return ExitCode::kOk;
+}
+
+Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& options) {
+  TRY_ASSIGN(group, find_consumers(session.client, options.name));
+  TRY(check_no_members(group));
+  const std::string name = visible(group.name);
+  const auto committed = std::ranges::count_if(
+      group.shards, [](const Shard& shard) { return shard.committed.has_value(); });
+  const std::string what =
+      fmt::format("Deleting consumer group '{}' deletes its offsets in {} for good", name,
+                  counted(static_cast<std::size_t>(committed), "shard"));
+  if (options.dry_run) {
+    session.terminal.status(what + " (not done: --dry-run)");
+    return ExitCode::kOk;
+  }
+  if (!options.yes) TRY(confirm(session.terminal, what, name));
+  if (const auto deleted = session.client.forget_consumers(group.name); !deleted) {
+    return explain(deleted.error(), {.what = fmt::format("consumer group '{}'", name),
+                                     .done = "deleted",
+                                     .advice = "see with 'logctl consumers ls'"});
+  }
+  session.terminal.status(fmt::format("consumer group '{}' is deleted", name));
+  return ExitCode::kOk;
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,242 @@
+#include "cli/commands/login.h"
+
+#include <fmt/format.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <expected>
+#include <ios>
+#include <iostream>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/admin_arguments.h"
+#include "cli/config/cluster_access.h"
+#include "cli/config/contexts.h"
+#include "cli/output/exit_code.h"
+#include "cli/config/flag_value.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/verbs.h"
+#include "net/client/client.h"
+#include "net/client/client_access.h"
+#include "net/tls/cluster_keys.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// A login line is much shorter.
+constexpr std::streamsize kTextBytesMax = 64 << 10;
+
+// While it lives, the terminal does not show what is typed.
+class Silence {
+ public:
+  Silence() : changed_(::tcgetattr(STDIN_FILENO, &before_) == 0) {
+    termios silent = before_;
+    silent.c_lflag &= ~static_cast<tcflag_t>(ECHO);
+    silent.c_lflag |= ECHONL;
+    if (changed_) ::tcsetattr(STDIN_FILENO, TCSANOW, &silent);
+  }
+  ~Silence() {
+    if (changed_) ::tcsetattr(STDIN_FILENO, TCSANOW, &before_);
+  }
+  Silence(const Silence&) = delete;
+  Silence& operator=(const Silence&) = delete;
+
+ private:
+  termios before_{};
+  const bool changed_;
+};
+
+Result<LoginLine> ask_login(Terminal& terminal, const AccessWords& words) {
+  if (words.token_file) {
+    return fail(Errc::kInvalidArgument,
+                "nobody logs in with the token: 'logctl --token-file FILE users add NAME --admin' "
+                "prints a login line");
+  }
+  if (words.login_file) return read_login_file(*words.login_file);
+  std::string text;
+  if (::isatty(STDIN_FILENO) == 0) {
+    text.resize(kTextBytesMax);
+    std::cin.read(text.data(), kTextBytesMax);
+    text.resize(static_cast<std::size_t>(std::cin.gcount()));
+    return parse_login_line(text);
+  }
+  terminal.ask("Paste the login line, which is not shown: ");
+  const Silence silence;
+  if (std::getline(std::cin, text)) return parse_login_line(text);
+  return fail(Errc::kCancelled, "nothing was entered");
+}
+
+bool have_common(const std::vector<std::string>& left, const std::vector<std::string>& right) {
+  return std::ranges::any_of(
+      left, [&](const auto& one) { return std::ranges::find(right, one) != right.end(); });
+}
+
+// Without a name the current context is replaced, and with it a login that nobody can be shown
+// again. So it must be for the same user of the same cluster.
+Result<void> check_replaced(const std::string& name, const Context& known, const LoginLine& login) {
+  if (known.login && known.login->user != login.user) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the current context '{}' has the login of {}; choose a name for this "
+                            "one: logctl login NAME",
+                            name, known.login->user));
+  }
+  const bool same = known.login
+                        ? have_common(known.login->cluster_keys, login.cluster_keys)
+                        : login.endpoints.empty() || have_common(known.endpoints, login.endpoints);
+  if (same) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("the current context '{}' is another cluster; choose a name for this "
+                          "one: logctl login NAME",
+                          name));
+}
+
+// The context that the words name, or the current one.
+std::string context_name(const std::string& said, const AccessWords& words,
+                         const Contexts& contexts) {
+  if (!said.empty()) return said;
+  if (words.context) return *words.context;
+  if (words.environment_context) return *words.environment_context;
+  return contexts.current.value_or("");
+}
+
+// What the cluster says to a login.
+struct Welcome {
+  // Of a user that is no administrator.
+  std::optional<std::vector<AccessRule>> rules;
+  std::vector<ClusterMember> members;
+
+  // ", administrator; 3 nodes" or ": read shop-*; 3 nodes".
+  [[nodiscard]] std::string text() const {
+    std::string rights = ", administrator";
+    if (rules) rights = rules->empty() ? ", without any right" : ": " + print_rules(*rules);
+    return fmt::format("{}; {} node{}", rights, members.size(), members.size() == 1 ? "" : "s");
+  }
+};
+
+// An error if the login is not accepted.
+Result<Welcome> greet(Client& client) {
+  TRY_ASSIGN(members, client.members());
+  // Administrators see all users, others themselves.
+  TRY_ASSIGN(users, client.list_users());
+  Welcome welcome{.rules = std::nullopt, .members = std::move(members)};
+  const bool admin = users.size() != 1 || print_rules(users.front().rules) == "admin";
+  if (!admin) welcome.rules = std::move(users.front().rules);
+  return welcome;
+}
+
+Result<Welcome> try_access(const ClusterAccess& access, const GlobalOptions& global) {
+  ClientOptions options = access.client();
+  options.connect_timeout = global.timeout;
+  options.request_timeout = global.timeout;
+  auto client = Client::connect(std::move(options));
+  auto found = client ? greet(**client) : std::unexpected(client.error());
+  if (found) return found;
+  return fail(found.error().code(), "not logged in: " + found.error().message());
+}
+
+// The line may be older than some nodes.
+void add_addresses(const std::vector<ClusterMember>& members, std::vector<std::string>& endpoints) {
+  for (const ClusterMember& member : members) {
+    const bool known = std::ranges::find(endpoints, member.address) != endpoints.end();
+    if (!member.address.empty() && !known) endpoints.push_back(member.address);
+  }
+}
+
+// Variables count more than the current context.
+void warn_of_variables(Terminal& terminal, const AccessWords& words, const std::string& name) {
+  if (words.environment_login) {
+    terminal.status("LOGCTL_LOGIN is set, and is used instead of this login");
+  } else if (words.environment_context && *words.environment_context != name) {
+    terminal.status(fmt::format("LOGCTL_CONTEXT is set, so context '{}' is used instead",
+                                *words.environment_context));
+  } else if (words.environment_endpoints) {
+    terminal.status("LOGCTL_ENDPOINTS is set, and is used instead of the addresses of this login");
+  }
+}
+
+}  // namespace
+
+Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
+                           const std::optional<std::string>& config, const LoginOptions& options) {
+  const AccessWords& words = global.words;
+  TRY_ASSIGN(contexts, load_contexts(config));
+  TRY_ASSIGN(login, ask_login(terminal, words));
+  std::string name = context_name(options.context, words, contexts);
+  if (name.empty()) name = "default";
+  Context& context = contexts.by_name[name];
+  const bool named = !options.context.empty() || words.context;
+  if (!named && !context.endpoints.empty()) TRY(check_replaced(name, context, login));
+  if (!login.endpoints.empty()) context.endpoints = std::exchange(login.endpoints, {});
+  if (words.endpoints) context.endpoints = *words.endpoints;
+  if (context.endpoints.empty()) context.endpoints.emplace_back(kDefaultEndpoint);
+  const std::string user = login.user;
+  context.login = std::move(login);
+
+  ClusterAccess access;
+  access.endpoints = context.endpoints;
+  access.login = context.login;
+  TRY_ASSIGN(welcome, try_access(access, global));
+  if (!words.endpoints) add_addresses(welcome.members, context.endpoints);
+  contexts.current = name;
+  TRY(store_contexts(config, contexts));
+  terminal.status(fmt::format("logged in as {}{}; context {}", user, welcome.text(), name));
+  warn_of_variables(terminal, words, name);
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
+                            const std::optional<std::string>& config,
+                            const LogoutOptions& options) {
+  TRY_ASSIGN(contexts, load_contexts(config));
+  const std::string name = context_name(options.context, global.words, contexts);
+  if (name.empty()) return fail(Errc::kNotFound, "there is no current context; name one");
+  TRY(find_context(contexts, name));
+  const std::optional<LoginLine> login = std::exchange(contexts.by_name[name].login, std::nullopt);
+  if (!login) return fail(Errc::kNotFound, fmt::format("context '{}' has no login", name));
+  TRY(store_contexts(config, contexts));
+  terminal.status(
+      fmt::format("logged out of context {}. The key is valid until an administrator "
+                  "removes it: logctl users key rm {} NUMBER",
+                  name, login->user));
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessWords& words,
+                                 const ClusterKeyOptions& options) {
+  if (!words.token_file) {
+    return fail(Errc::kInvalidArgument,
+                "add --token-file: this follows from the file 'token' in the data directory of a "
+                "node, such as /var/lib/lignum/token");
+  }
+  AccessWords token;
+  token.token_file = words.token_file;
+  TRY_ASSIGN(access, choose_access(token, std::nullopt));
+  TRY_ASSIGN(keys, flag_value("--token-file", net::ClusterKeys::derive(access.token)));
+  terminal.data(options.what == ClusterKey::kCertificate ? keys->authority()
+                                                         : keys->public_key() + "\n");
+  return ExitCode::kOk;
+}
+
+Outcome run_whoami(Session& session, const WhoamiOptions& /*options*/) {
+  const ClusterAccess& access = session.global.access;
+  if (!access.identifies()) {
+    return fail(Errc::kNotFound,
+                access.source.empty()
+                    ? "you have no login for this cluster; see 'logctl login --help'"
+                    : access.source);
+  }
+  TRY_ASSIGN(welcome, greet(session.client));
+  const std::string name = access.login ? access.login->user : "the cluster's token";
+  session.terminal.data(fmt::format("{}{}; {}\n", name, welcome.text(), access.source));
+  return ExitCode::kOk;
+}
+
+}  // namespace lignum::cli

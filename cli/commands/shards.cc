@@ -1,0 +1,240 @@
+// `logctl shards ...` and `logctl balance`: what is busy, and what moves.
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/value_from.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/output/exit_code.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/verbs.h"
+#include "net/client/administration.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+namespace json = boost::json;
+
+// Without --dry-run, so many moves of each kind are shown.
+constexpr std::size_t kMovesShown = 10;
+
+std::string name_of(const std::string& stream, ShardNumber shard) {
+  return fmt::format("{}/{}", stream, shard.value());
+}
+
+template <class Id>
+std::vector<std::uint32_t> numbers_of(const std::vector<Id>& ids) {
+  std::vector<std::uint32_t> numbers;
+  numbers.reserve(ids.size());
+  for (const Id id : ids) numbers.push_back(id.value());
+  return numbers;
+}
+
+std::string per_second(double count) {
+  if (count > 0 && count < 10) return fmt::format("{:.1f}", count);
+  return grouped(static_cast<std::uint64_t>(count));
+}
+
+json::object json_load(const ShardLoad& shard) {
+  json::object out = {{"stream", shard.stream},
+                      {"shard", shard.shard.value()},
+                      {"group", shard.group.value()},
+                      {"bytes_per_second", shard.bytes},
+                      {"records_per_second", shard.records},
+                      {"batches_per_second", shard.batches},
+                      {"older_groups", json::value_from(numbers_of(shard.older_groups))}};
+  if (shard.leader) out["node"] = shard.leader->value();
+  if (shard.planned_group) out["planned_group"] = shard.planned_group->value();
+  return out;
+}
+
+std::string load_table(const std::vector<ShardLoad>& shards) {
+  std::vector<std::string> header = {"SHARD", "GROUP", "NODE", "APPENDS", "RECORDS/S", "BATCHES/S"};
+  if (std::ranges::any_of(shards,
+                          [](const ShardLoad& each) { return !each.older_groups.empty(); })) {
+    header.emplace_back("OLDER");
+  }
+  Table table(std::move(header));
+  for (const ShardLoad& shard : shards) {
+    std::string group = std::to_string(shard.group.value());
+    if (shard.planned_group) group += fmt::format("->{}", shard.planned_group->value());
+    std::vector<std::string> row = {name_of(shard.stream, shard.shard),
+                                    std::move(group),
+                                    shard.leader ? std::to_string(shard.leader->value()) : "-",
+                                    human_bytes(shard.bytes) + "/s",
+                                    per_second(shard.records),
+                                    per_second(shard.batches)};
+    if (!shard.older_groups.empty()) {
+      row.push_back(fmt::format("{}", fmt::join(numbers_of(shard.older_groups), ",")));
+    }
+    table.add(std::move(row));
+  }
+  return table.text();
+}
+
+json::array json_moves(const std::vector<Balance::Move>& moves) {
+  json::array all;
+  for (const Balance::Move& move : moves) {
+    json::object out = {{"stream", move.stream},
+                        {"shard", move.shard.value()},
+                        {"from", move.from.value()},
+                        {"to", move.to.value()},
+                        {"reason", move.reason}};
+    if (move.time != 0) out["time"] = rfc3339(move.time, Zone::kUtc);
+    all.push_back(std::move(out));
+  }
+  return all;
+}
+
+json::array json_groups(const std::vector<Balance::Group>& groups) {
+  json::array all;
+  for (const Balance::Group& group : groups) {
+    json::object out = {{"group", group.id.value()},
+                        {"replicas", json::value_from(numbers_of(group.nodes))},
+                        {"load", group.load}};
+    if (group.leader) out["node"] = group.leader->value();
+    all.push_back(std::move(out));
+  }
+  return all;
+}
+
+std::string group_table(const std::vector<Balance::Group>& groups) {
+  double average = 0;
+  for (const Balance::Group& group : groups) {
+    average += static_cast<double>(group.load) / static_cast<double>(groups.size());
+  }
+  Table table({"GROUP", "NODE", "REPLICAS", "LOAD", "OF AVERAGE"});
+  for (const Balance::Group& group : groups) {
+    table.add(
+        {std::to_string(group.id.value()),
+         group.leader ? std::to_string(group.leader->value()) : "-",
+         group.nodes.empty() ? "-" : fmt::format("{}", fmt::join(numbers_of(group.nodes), ",")),
+         human_bytes(group.load) + "/s",
+         average > 0 ? fmt::format("{:.1f}", static_cast<double>(group.load) / average) : "-"});
+  }
+  return table.text();
+}
+
+std::string move_lines(std::span<const Balance::Move> moves, const char* verb, Zone zone) {
+  std::string text;
+  for (const Balance::Move& move : moves) {
+    text += fmt::format("  {}{} {} from group {} to {}: {}\n",
+                        move.time == 0 ? "" : short_time(move.time, zone) + "  ",
+                        name_of(move.stream, move.shard), verb, move.from.value(), move.to.value(),
+                        move.reason);
+  }
+  return text;
+}
+
+std::string balance_text(const Balance& balance, bool dry_run, Zone zone) {
+  std::string text = balance.on ? "the balance is on\n"
+                                : "the balance is off; 'logctl balance on' switches it on\n";
+  for (const std::string& remark : balance.remarks) text += remark + "\n";
+  if (!balance.groups.empty()) text += "\n" + group_table(balance.groups);
+  if (!balance.done.empty() && !dry_run) {
+    const std::size_t shown = std::min(kMovesShown, balance.done.size());
+    text += shown < balance.done.size() ? "\nthe last moves (-o json has more):\n" : "\ndone:\n";
+    text += move_lines(std::span(balance.done).last(shown), "moved", zone);
+  }
+  if (balance.next.empty()) return text;
+  const std::size_t shown =
+      dry_run ? balance.next.size() : std::min(kMovesShown, balance.next.size());
+  text += balance.acts ? "\nnext:\n" : "\nat the present load:\n";
+  text +=
+      move_lines(std::span(balance.next).first(shown), balance.acts ? "moves" : "would move", zone);
+  if (shown < balance.next.size()) {
+    text += fmt::format("  and {} more; --dry-run shows them\n", balance.next.size() - shown);
+  }
+  return text;
+}
+
+}  // namespace
+
+Outcome run_shards_list(Session& session, const ShardsListOptions& options) {
+  TRY_ASSIGN(loads, session.client.shard_loads(options.stream));
+  if (options.shard) {
+    std::erase_if(loads.shards, [&](const ShardLoad& each) { return each.shard != options.shard; });
+    if (loads.shards.empty()) {
+      return fail(Errc::kNotFound, fmt::format("stream '{}' has no shard {}", options.stream,
+                                               options.shard->value()));
+    }
+  }
+  Terminal& terminal = session.terminal;
+  if (options.format == ListFormat::kJson) {
+    for (const ShardLoad& shard : loads.shards)
+      terminal.data(json::serialize(json_load(shard)) + "\n");
+  } else if (!loads.shards.empty()) {
+    terminal.data(load_table(loads.shards));
+  }
+  terminal.flush();
+  if (loads.more) {
+    terminal.status(
+        "these are the busiest shards; 'logctl shards ls STREAM' shows all of a stream");
+  } else if (loads.shards.empty() && loads.missing.empty()) {
+    terminal.status(
+        "no shard had appends in the last ten seconds; 'logctl shards ls STREAM' shows idle ones, "
+        "too");
+  }
+  for (const std::string& node : loads.missing) {
+    terminal.error(node + ", so the appends that it took are not counted");
+  }
+  return loads.missing.empty() ? ExitCode::kOk : exit_code(Errc::kUnavailable);
+}
+
+Outcome run_shards_move(Session& session, const ShardsMoveOptions& options) {
+  const std::string name = name_of(options.stream, options.shard);
+  const auto done = session.client.move_shard(options.stream, options.shard, options.to);
+  if (!done) return explain(done.error(), {.what = name, .done = "moved"});
+  if (done->moved) {
+    session.terminal.status(
+        fmt::format("{} continues in group {} from offset {}. Appends paused for about {} ms", name,
+                    options.to.value(), done->first.value(),
+                    std::max<std::int64_t>(
+                        1, std::chrono::ceil<std::chrono::milliseconds>(done->paused).count())));
+  } else if (done->withdrawn) {
+    session.terminal.status(
+        fmt::format("the planned move of {} is withdrawn. If it has begun, it still ends: see "
+                    "'logctl shards ls {}'",
+                    name, options.stream));
+  } else {
+    session.terminal.status(fmt::format("{} is in group {} already", name, options.to.value()));
+  }
+  return ExitCode::kOk;
+}
+
+Outcome run_balance(Session& session, const BalanceOptions& options) {
+  const auto balance = session.client.balance(options.on);
+  if (!balance && options.on)
+    return explain(balance.error(), {.what = "the balance", .done = "switched"});
+  TRY(balance);
+  if (options.format == ListFormat::kJson) {
+    const json::object out = {{"on", balance->on},
+                              {"acts", balance->acts},
+                              {"remarks", json::value_from(balance->remarks)},
+                              {"groups", json_groups(balance->groups)},
+                              {"done", json_moves(balance->done)},
+                              {"next", json_moves(balance->next)}};
+    session.terminal.data(json::serialize(out) + "\n");
+  } else {
+    session.terminal.data(balance_text(*balance, options.dry_run, session.global.zone));
+  }
+  return ExitCode::kOk;
+}
+
+}  // namespace lignum::cli

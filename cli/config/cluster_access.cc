@@ -1,0 +1,130 @@
+#include "cli/config/cluster_access.h"
+
+#include <fmt/format.h>
+
+#include <expected>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/config/contexts.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/text_file.h"
+#include "net/client/client.h"
+#include "net/client/client_access.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+Result<std::string> read_secret(const std::string& path) {
+  TRY_ASSIGN(text, read_text_file(path));
+  if (text) return *std::move(text);
+  return fail(Errc::kNotFound, fmt::format("there is no file '{}'", path));
+}
+
+// The file has the token and a line break.
+Result<std::string> read_token(const std::string& path) {
+  auto text = read_secret(path);
+  if (!text) {
+    const std::string& why = text.error().message();
+    if (!why.contains("Permission denied")) return text;
+    return fail(text.error().code(), why + "; only the user who runs logd may read it: try sudo");
+  }
+  text->erase(text->find_last_not_of(" \t\r\n") + 1);
+  if (!text->empty()) return text;
+  return fail(Errc::kInvalidArgument, fmt::format("'{}' is empty", path));
+}
+
+// Adds what is missing: words that count more were added before.
+void add_login(ClusterAccess& access, LoginLine login, std::string source) {
+  std::vector<std::string> endpoints = std::exchange(login.endpoints, {});
+  if (access.endpoints.empty()) access.endpoints = std::move(endpoints);
+  if (access.identifies()) return;
+  access.login = std::move(login);
+  access.source = std::move(source);
+}
+
+Result<ClusterAccess> access_by_flags(const AccessWords& words) {
+  ClusterAccess access{.endpoints = words.endpoints.value_or(std::vector<std::string>()),
+                       .login = std::nullopt,
+                       .token = {},
+                       .insecure = words.insecure,
+                       .source = {},
+                       .warning = {}};
+  if (words.token_file && words.login_file) {
+    return fail(Errc::kInvalidArgument, "use either --token-file or --login-file");
+  }
+  if (words.token_file) {
+    TRY_ASSIGN(token, flag_value("--token-file", read_token(*words.token_file)));
+    access.token = std::move(token);
+    access.source = "the token of --token-file";
+  }
+  if (words.login_file) {
+    TRY_ASSIGN(login, flag_value("--login-file", read_login_file(*words.login_file)));
+    add_login(access, std::move(login), "the login of --login-file");
+  }
+  return access;
+}
+
+Result<void> add_variables(const AccessWords& words, ClusterAccess& access) {
+  if (access.endpoints.empty() && words.environment_endpoints) {
+    TRY_ASSIGN(endpoints,
+               flag_value("LOGCTL_ENDPOINTS", parse_endpoints(*words.environment_endpoints)));
+    access.endpoints = std::move(endpoints);
+  }
+  if (!access.identifies() && words.environment_login) {
+    TRY_ASSIGN(login, flag_value("LOGCTL_LOGIN", parse_login_line(*words.environment_login)));
+    add_login(access, std::move(login), "the login of LOGCTL_LOGIN");
+  }
+  return {};
+}
+
+Result<void> add_context(const AccessWords& words, const std::optional<std::string>& config,
+                         ClusterAccess& access) {
+  TRY_ASSIGN(contexts, load_contexts(config));
+  const auto& said = words.context ? words.context : words.environment_context;
+  const auto& name = said ? said : contexts.current;
+  if (!name) return {};
+  TRY_ASSIGN(context, find_context(contexts, *name));
+  if (access.endpoints.empty()) access.endpoints = context.endpoints;
+  if (!config || !context.login || access.identifies()) return {};
+  add_login(access, *context.login, fmt::format("the login of context '{}'", *name));
+  if (is_readable_by_others(*config)) {
+    access.warning =
+        fmt::format("other users can read the keys in {0}; run: chmod 600 {0}", *config);
+  }
+  return {};
+}
+
+}  // namespace
+
+ClientOptions ClusterAccess::client() const {
+  ClientOptions options{.endpoints = endpoints,
+                        .login = login ? print_login_line(*login) : std::string(),
+                        .token = token,
+                        .insecure = insecure,
+                        .name = "logctl " LIGNUM_VERSION};
+  return options;
+}
+
+Result<ClusterAccess> choose_access(const AccessWords& words,
+                                    const std::optional<std::string>& config) {
+  TRY_ASSIGN(access, access_by_flags(words));
+  if (!words.context) TRY(add_variables(words, access));
+  if (const auto added = add_context(words, config, access); !added) {
+    if (words.context || access.endpoints.empty()) return std::unexpected(added.error());
+    if (!access.identifies()) access.source = "no login was read: " + added.error().message();
+  }
+  if (access.endpoints.empty()) access.endpoints.emplace_back(kDefaultEndpoint);
+  return access;
+}
+
+Result<LoginLine> read_login_file(const std::string& path) {
+  TRY_ASSIGN(text, read_secret(path));
+  return parse_login_line(text);
+}
+
+}  // namespace lignum::cli

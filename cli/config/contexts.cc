@@ -1,0 +1,262 @@
+#include "cli/config/contexts.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <toml++/toml.h>
+
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <expected>
+#include <filesystem>
+#include <iterator>
+#include <optional>
+#include <sstream>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "cli/output/exit_code.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/config/text_file.h"
+#include "net/client/client_access.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+std::unexpected<Error> refuse(const toml::source_position& where, std::string_view what) {
+  return fail(Errc::kInvalidArgument,
+              fmt::format("configuration, line {}, column {}: {}", where.line, where.column, what));
+}
+
+// toml++ throws; nothing leaves this function.
+Result<toml::table> parse_table(std::string_view text) {
+  try {
+    return toml::parse(text);
+  } catch (const toml::parse_error& error) {
+    return refuse(error.source().begin, error.description());
+  }
+}
+
+Result<std::vector<std::string>> parse_list(const toml::node& value) {
+  const toml::array* const list = value.as_array();
+  if (list == nullptr) {
+    return refuse(value.source().begin, "endpoints must be a list of \"host:port\"");
+  }
+  std::vector<std::string> endpoints;
+  for (const toml::node& element : *list) {
+    const auto text = element.value<std::string>();
+    if (!text) return refuse(element.source().begin, "an endpoint must be a text \"host:port\"");
+    auto parsed = parse_endpoints(*text);
+    if (!parsed) return refuse(element.source().begin, parsed.error().message());
+    std::ranges::move(*parsed, std::back_inserter(endpoints));
+  }
+  return endpoints;
+}
+
+Result<Context> parse_context(std::string_view name, const toml::table& table) {
+  Context context;
+  for (const auto& [key, value] : table) {
+    if (key.str() == "endpoints") {
+      TRY_ASSIGN(endpoints, parse_list(value));
+      context.endpoints = std::move(endpoints);
+    } else if (key.str() == "login") {
+      auto login = parse_login_line(value.value_or(std::string()));
+      if (!login) return refuse(value.source().begin, login.error().message());
+      context.login = *std::move(login);
+    } else {
+      return refuse(value.source().begin,
+                    fmt::format("context '{}': unknown setting '{}'; use endpoints or login", name,
+                                key.str()));
+    }
+  }
+  if (context.login) {
+    const auto own = std::exchange(context.login->endpoints, {});
+    if (context.endpoints.empty()) context.endpoints = own;
+  }
+  if (context.endpoints.empty()) {
+    return refuse(table.source().begin, fmt::format("context '{}' has no endpoints", name));
+  }
+  return context;
+}
+
+}  // namespace
+
+Result<Contexts> parse_contexts(std::string_view text) {
+  TRY_ASSIGN(table, parse_table(text));
+  Contexts contexts;
+  for (const auto& [key, value] : table) {
+    if (key.str() == "current" && value.is_string()) {
+      contexts.current = value.value<std::string>();
+    } else if (key.str() == "contexts" && value.is_table()) {
+      for (const auto& [name, node] : *value.as_table()) {
+        const toml::table* const entry = node.as_table();
+        if (entry == nullptr) return refuse(node.source().begin, "a context must be a table");
+        TRY_ASSIGN(context, parse_context(name.str(), *entry));
+        contexts.by_name.emplace(std::string(name.str()), std::move(context));
+      }
+    } else {
+      return refuse(value.source().begin,
+                    fmt::format("unknown setting '{}'; use current or contexts", key.str()));
+    }
+  }
+  return contexts;
+}
+
+std::string print_contexts(const Contexts& contexts) {
+  toml::table root;
+  if (contexts.current) root.insert("current", *contexts.current);
+  toml::table named;
+  for (const auto& [name, context] : contexts.by_name) {
+    toml::table table;
+    if (context.login) {
+      LoginLine whole = *context.login;
+      whole.endpoints = context.endpoints;
+      table.insert("login", print_login_line(whole));
+    } else {
+      toml::array endpoints;
+      for (const std::string& endpoint : context.endpoints) endpoints.push_back(endpoint);
+      table.insert("endpoints", std::move(endpoints));
+    }
+    named.insert(name, std::move(table));
+  }
+  if (!named.empty()) root.insert("contexts", std::move(named));
+  std::ostringstream out;
+  out << root << "\n";
+  return out.str();
+}
+
+Result<Contexts> load_contexts(const std::optional<std::string>& path) {
+  if (!path) return Contexts{};
+  TRY_ASSIGN(text, read_text_file(*path));
+  if (!text) return Contexts{};
+  auto contexts = parse_contexts(*text);
+  if (contexts) return contexts;
+  return fail(contexts.error().code(), *path + ": " + contexts.error().message());
+}
+
+Result<void> store_contexts(const std::optional<std::string>& path, const Contexts& contexts) {
+  if (!path) {
+    return fail(Errc::kNotFound, "the configuration file has no path: set HOME or LOGCTL_CONFIG");
+  }
+  std::error_code error;
+  std::filesystem::create_directories(std::filesystem::path(*path).parent_path(), error);
+  if (error) {
+    return fail(Errc::kIo,
+                fmt::format("cannot make the directory of '{}': {}", *path, error.message()));
+  }
+  const bool has_keys = std::ranges::any_of(
+      contexts.by_name, [](const auto& context) { return context.second.login.has_value(); });
+  return replace_text_file(*path, print_contexts(contexts),
+                           has_keys ? FileReaders::kOwner : FileReaders::kAll);
+}
+
+Result<Context> find_context(const Contexts& contexts, const std::string& name) {
+  const auto found = contexts.by_name.find(name);
+  if (found != contexts.by_name.end()) return found->second;
+  return fail(Errc::kNotFound,
+              fmt::format("there is no context '{0}'; 'logctl context ls' lists them, "
+                          "'logctl context add {0} HOST:PORT' creates it",
+                          name));
+}
+
+std::optional<std::string> config_path(const ConfigHome& home) {
+  // A variable that is empty counts as not set.
+  std::string config = home.logctl_config.value_or("");
+  if (!config.empty()) return config;
+  const std::string xdg = home.xdg_config_home.value_or("");
+  if (!xdg.empty()) return xdg + "/logctl/config.toml";
+  const std::string user = home.home.value_or("");
+  if (!user.empty()) return user + "/.config/logctl/config.toml";
+  return std::nullopt;
+}
+
+namespace {
+
+namespace json = boost::json;
+
+void list(Terminal& terminal, const Contexts& contexts, ListFormat format) {
+  if (format == ListFormat::kJson) {
+    for (const auto& [name, context] : contexts.by_name) {
+      json::array endpoints;
+      for (const std::string& endpoint : context.endpoints) {
+        endpoints.emplace_back(json::string(endpoint.data(), endpoint.size()));
+      }
+      json::object line = {{"name", json::string(name.data(), name.size())},
+                           {"current", name == contexts.current},
+                           {"endpoints", std::move(endpoints)}};
+      if (context.login) line["user"] = json::string(context.login->user);
+      terminal.data(json::serialize(line) + "\n");
+    }
+    return;
+  }
+  if (contexts.by_name.empty()) {
+    terminal.status("no contexts yet; create one with 'logctl context add NAME HOST:PORT'");
+    return;
+  }
+  Table table({"", "NAME", "USER", "ENDPOINTS"});
+  for (const auto& [name, context] : contexts.by_name) {
+    table.add({name == contexts.current ? "*" : "", name, context.login ? context.login->user : "-",
+               fmt::format("{}", fmt::join(context.endpoints, ","))});
+  }
+  terminal.data(table.text());
+}
+
+// Returns what was done, where the list of contexts does not say it by itself.
+Result<std::string> change(const ContextOptions& options, Contexts& contexts) {
+  if (options.action == ContextAction::kAdd) {
+    TRY_ASSIGN(endpoints, parse_endpoints(options.endpoints));
+    if (options.name.empty()) return fail(Errc::kInvalidArgument, "a context needs a name");
+    const auto before = contexts.by_name.find(options.name);
+    std::string done = fmt::format("context {} added; ", options.name);
+    if (before != contexts.by_name.end()) {
+      done = fmt::format("context {} replaced, it was {}; ", options.name,
+                         fmt::join(before->second.endpoints, ","));
+    }
+    // Its login stays: nobody could be shown the key again.
+    contexts.by_name[options.name].endpoints = std::move(endpoints);
+    if (!contexts.current) contexts.current = options.name;
+    return done;
+  }
+  TRY(find_context(contexts, options.name));
+  if (options.action == ContextAction::kUse) {
+    contexts.current = options.name;
+  } else {
+    contexts.by_name.erase(options.name);
+    if (contexts.current == options.name) contexts.current.reset();
+  }
+  return std::string();
+}
+
+}  // namespace
+
+Result<ExitCode> run_context(Terminal& terminal, const std::optional<std::string>& path,
+                             const ContextOptions& options) {
+  TRY_ASSIGN(contexts, load_contexts(path));
+  if (options.action == ContextAction::kList) {
+    list(terminal, contexts, options.format);
+    return ExitCode::kOk;
+  }
+  if (options.action == ContextAction::kShow) {
+    const std::string name = options.name.empty() ? contexts.current.value_or("") : options.name;
+    std::vector<std::string> endpoints = {std::string(kDefaultEndpoint)};
+    if (!name.empty()) {
+      TRY_ASSIGN(context, find_context(contexts, name));
+      endpoints = std::move(context.endpoints);
+    }
+    for (const std::string& endpoint : endpoints) terminal.data(endpoint + "\n");
+    return ExitCode::kOk;
+  }
+  TRY_ASSIGN(done, change(options, contexts));
+  TRY(store_contexts(path, contexts));
+  terminal.status(fmt::format("{}current context: {}", done, contexts.current.value_or("none")));
+  return ExitCode::kOk;
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,69 @@
+#pragma once
+
+// Named clusters: their file, and `logctl context ...`.
+
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "cli/output/exit_code.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "net/client/client_access.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// Contexts: names for clusters, each with the addresses of its nodes and a login, and the current
+// one.
+//
+//     $XDG_CONFIG_HOME/logctl/config.toml        (~/.config where that is not set)
+//
+//     current = "prod"
+//     [contexts.prod]
+//     login = "lignum://ada:lgn_x4...@10.0.0.1:7400,10.0.0.2:7400/ZeuH..."
+//     [contexts.test]
+//     endpoints = ["10.0.1.1:7400", "10.0.1.2:7400"]
+
+struct Context {
+  // Not empty.
+  std::vector<std::string> endpoints;
+  // Without addresses: `endpoints` has them.
+  std::optional<LoginLine> login;
+};
+
+struct Contexts {
+  std::optional<std::string> current;
+  std::map<std::string, Context, std::less<>> by_name;
+};
+
+// Parses the text of the file. kInvalidArgument, with line and column, if it is not TOML or has
+// unknown keys. Unknown keys are probably misspelt.
+[[nodiscard]] Result<Contexts> parse_contexts(std::string_view text);
+[[nodiscard]] std::string print_contexts(const Contexts& contexts);
+
+// Without a path or a file there are no contexts. Errors name the file.
+[[nodiscard]] Result<Contexts> load_contexts(const std::optional<std::string>& path);
+// Creates the folder, too. Only the owner may read a file that has keys.
+[[nodiscard]] Result<void> store_contexts(const std::optional<std::string>& path,
+                                          const Contexts& contexts);
+// kNotFound if there is no context of that name.
+[[nodiscard]] Result<Context> find_context(const Contexts& contexts, const std::string& name);
+
+// The variables that determine the path of the configuration file. LOGCTL_CONFIG is the path
+// itself.
+struct ConfigHome {
+  std::optional<std::string> logctl_config;
+  std::optional<std::string> xdg_config_home;
+  std::optional<std::string> home;
+};
+[[nodiscard]] std::optional<std::string> config_path(const ConfigHome& home);
+
+// `path` is that of the configuration file.
+[[nodiscard]] Result<ExitCode> run_context(Terminal& terminal,
+                                           const std::optional<std::string>& path,
+                                           const ContextOptions& options);
+
+}  // namespace lignum::cli

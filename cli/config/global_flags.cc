@@ -1,0 +1,90 @@
+#include "cli/config/global_flags.h"
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <cstdlib>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "cli/config/cluster_access.h"
+#include "cli/config/flag_value.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "net/client/client_access.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+std::optional<std::string> variable(const char* name) {
+  const char* const value = std::getenv(name);
+  if (value == nullptr || *value == '\0') return std::nullopt;
+  return value;
+}
+
+}  // namespace
+
+Result<AccessWords> environment_access() {
+  AccessWords words;
+  words.environment_endpoints = variable("LOGCTL_ENDPOINTS");
+  words.environment_context = variable("LOGCTL_CONTEXT");
+  words.environment_login = variable("LOGCTL_LOGIN");
+  const std::string insecure = variable("LOGCTL_INSECURE").value_or("false");
+  words.insecure = insecure == "true" || insecure == "1";
+  if (words.insecure || insecure == "false" || insecure == "0") return words;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("LOGCTL_INSECURE: '{}' is neither true nor false", insecure));
+}
+
+// CLI11 could take the variables by itself, but then would not tell a flag from a variable.
+void GlobalWords::declare(CLI::App& app) {
+  app.add_option("-e,--endpoints", endpoints,
+                 "HOST:PORT,... of nodes (LOGCTL_ENDPOINTS) [127.0.0.1:7400]");
+  app.add_option("--context", context,
+                 "A cluster named with 'logctl context add' (LOGCTL_CONTEXT)");
+  app.add_option("--login-file", login_file,
+                 "File with a login line, instead of that of the context (LOGCTL_LOGIN: the line)");
+  app.add_option("--token-file", token_file,
+                 "File with the cluster's token, which allows everything");
+  app.add_flag("--insecure", insecure,
+               "Without a login: connect to other machines unencrypted (LOGCTL_INSECURE)");
+  app.add_option("--timeout", timeout,
+                 "Give up if no reply arrives for this long (LOGCTL_TIMEOUT) [10s]");
+  app.add_option("--color", color, "auto, always or never [auto]");
+  app.add_flag("-q,--quiet", quiet, "No summaries on standard error");
+  app.add_flag("--utc", utc, "Times without a zone are UTC, printed and written ones");
+}
+
+Result<GlobalOptions> GlobalWords::options() const {
+  GlobalOptions global;
+  global.quiet = quiet;
+  global.zone = utc ? Zone::kUtc : Zone::kLocal;
+  TRY_ASSIGN(words, environment_access());
+  global.words = std::move(words);
+  global.words.context = context;
+  global.words.token_file = token_file;
+  global.words.login_file = login_file;
+  global.words.insecure = global.words.insecure || insecure;
+  if (endpoints) {
+    TRY_ASSIGN(parsed, flag_value("--endpoints", parse_endpoints(*endpoints)));
+    global.words.endpoints = std::move(parsed);
+  }
+  const auto from_environment = variable("LOGCTL_TIMEOUT");
+  if (const auto& said = timeout ? timeout : from_environment) {
+    TRY_ASSIGN(parsed, flag_value(timeout ? "--timeout" : "LOGCTL_TIMEOUT", parse_wait(*said)));
+    global.timeout = parsed;
+  }
+  if (color != "auto" && color != "always" && color != "never") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--color takes auto, always or never, not '{}'", color));
+  }
+  if (color == "always") global.color = ColorChoice::kAlways;
+  if (color == "never") global.color = ColorChoice::kNever;
+  return global;
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,39 @@
+#pragma once
+
+// The flags that every verb accepts, as text, and their conversion to options.
+
+#include <optional>
+#include <string>
+
+#include "cli/config/cluster_access.h"
+#include "cli/options.h"
+#include "raft/base/error.h"
+
+namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+class App;
+}
+
+namespace lignum::cli {
+
+struct GlobalWords {
+  std::optional<std::string> endpoints;
+  std::optional<std::string> context;
+  std::optional<std::string> token_file;
+  std::optional<std::string> login_file;
+  bool insecure = false;
+  std::optional<std::string> timeout;
+  std::string color = "auto";
+  bool quiet = false;
+  bool utc = false;
+
+  // `app` keeps references to this object.
+  void declare(CLI::App& app);
+  // kInvalidArgument names the wrong flag or variable.
+  [[nodiscard]] Result<GlobalOptions> options() const;
+};
+
+// Returns what the environment variables say. An empty variable counts as not set. kInvalidArgument
+// if LOGCTL_INSECURE is wrong.
+[[nodiscard]] Result<AccessWords> environment_access();
+
+}  // namespace lignum::cli

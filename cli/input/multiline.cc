@@ -1,0 +1,160 @@
+#include "cli/input/multiline.h"
+
+#include <fmt/format.h>
+#include <re2/re2.h>
+
+#include <algorithm>
+#include <initializer_list>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_";
+constexpr std::string_view kTraceback = "Traceback (most recent call last):";
+
+bool begins_with_any(std::string_view line, std::initializer_list<std::string_view> beginnings) {
+  return std::ranges::any_of(beginnings, [&](auto text) { return line.starts_with(text); });
+}
+
+// "java.lang.IllegalStateException: no connection", "System.InvalidOperationException".
+bool names_exception(std::string_view line) {
+  const std::string_view name = line.substr(0, line.find(':'));
+  if (name.find('.') == std::string_view::npos || name.find(' ') != std::string_view::npos) {
+    return false;
+  }
+  return name.ends_with("Exception") || name.ends_with("Error") || name.ends_with("Throwable");
+}
+
+// A line between the frames of a Go trace: "main.(*Cart).Save(0xc000012345, {0x1, 0x2})".
+bool is_go_call(std::string_view line) {
+  const std::string_view name = line.substr(0, line.find('('));
+  return line.ends_with(')') && name.find('.') != std::string_view::npos &&
+         name.find(' ') == std::string_view::npos;
+}
+
+}  // namespace
+
+LineRelation StackTrace::judge(std::string_view line) {
+  const bool is_object = options_.objects && line.starts_with('{');
+  const bool after_object = std::exchange(after_object_, is_object);
+  if (after_object || is_object) state_ = State::kNone;
+  if (is_object) return LineRelation::kStarts;
+  if (line.empty()) return judge_blank();
+  const bool joins = continues(line, std::exchange(after_blank_, false));
+  return joins && !after_object ? LineRelation::kContinues : LineRelation::kStarts;
+}
+
+LineRelation StackTrace::judge_blank() {
+  const bool in_trace =
+      state_ == State::kPythonEnded || state_ == State::kPythonLinked || state_ == State::kGo;
+  after_blank_ = in_trace && !after_blank_;
+  if (after_blank_) return LineRelation::kPerhaps;
+  state_ = State::kNone;
+  return LineRelation::kStarts;
+}
+
+bool StackTrace::continues(std::string_view line, bool after_blank) {
+  if (begins_with_any(line, {"During handling of the above exception",
+                             "The above exception was the direct cause"})) {
+    state_ = State::kPythonLinked;
+    return true;
+  }
+  if (line.starts_with(kTraceback)) {
+    const State before = std::exchange(state_, State::kPython);
+    return before == State::kPythonLinked || (before == State::kNone && !after_blank);
+  }
+  if (line.starts_with("goroutine ") && line.ends_with("]:")) {
+    state_ = State::kGo;
+    return true;
+  }
+  if (!after_blank && continues_state(line)) return true;
+  state_ = begins_with_any(line, {"panic: ", "fatal error: "}) ? State::kGo : State::kNone;
+  return false;
+}
+
+bool StackTrace::continues_state(std::string_view line) {
+  if (line.starts_with(' ') || line.starts_with('\t')) {
+    if (state_ == State::kNone) state_ = State::kFrames;
+    return true;
+  }
+  if (state_ == State::kPython && kLetters.find(line.front()) != std::string_view::npos) {
+    state_ = State::kPythonEnded;
+    return true;
+  }
+  if (state_ == State::kGo) {
+    return is_go_call(line) || begins_with_any(line, {"created by ", "[signal ", "exit status "});
+  }
+  if (state_ == State::kNone && names_exception(line)) {
+    state_ = State::kFrames;
+    return true;
+  }
+  return begins_with_any(line, {"Caused by: ", "Suppressed: ", "--- End of "});
+}
+
+Result<std::shared_ptr<const re2::RE2>> compile_record_start(const std::string& pattern) {
+  auto compiled = std::make_shared<const re2::RE2>(pattern, re2::RE2::Quiet);
+  if (compiled->ok()) return compiled;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not a regular expression: {}", pattern, compiled->error()));
+}
+
+LineJoiner::LineJoiner(JoinRule rule)
+    : rule_(std::move(rule)), trace_({.objects = rule_.objects}) {}
+
+LineRelation LineJoiner::judge(std::string_view line) {
+  if (rule_.kind != JoinRule::Kind::kPattern) return trace_.judge(line);
+  return re2::RE2::PartialMatch({line.data(), line.size()}, *rule_.record_starts)
+             ? LineRelation::kStarts
+             : LineRelation::kContinues;
+}
+
+void LineJoiner::add(JoinedLines line) {
+  const LineRelation relation = judge(line.text);
+  if (rule_.kind == JoinRule::Kind::kOff) {
+    line.age.follows = relation == LineRelation::kContinues;
+    complete_.push_back(std::move(line));
+    return;
+  }
+  if (relation == LineRelation::kPerhaps && has_record_) {
+    doubtful_ = std::move(line);
+    has_doubtful_ = true;
+    return;
+  }
+  if (relation == LineRelation::kContinues && has_record_ &&
+      record_.text.size() + line.text.size() < kJoinedBytesMax) {
+    if (std::exchange(has_doubtful_, false)) join(doubtful_);
+    join(line);
+    return;
+  }
+  end();
+  record_ = std::move(line);
+  has_record_ = true;
+}
+
+void LineJoiner::join(const JoinedLines& line) {
+  record_.text += '\n';
+  record_.text += line.text;
+  record_.end = line.end;
+}
+
+void LineJoiner::end() {
+  if (std::exchange(has_record_, false)) complete_.push_back(std::move(record_));
+  if (std::exchange(has_doubtful_, false)) complete_.push_back(std::move(doubtful_));
+}
+
+std::optional<JoinedLines> LineJoiner::next() {
+  if (complete_.empty()) return std::nullopt;
+  JoinedLines joined = std::move(complete_.front());
+  complete_.pop_front();
+  return joined;
+}
+
+}  // namespace lignum::cli

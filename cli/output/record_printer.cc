@@ -1,0 +1,385 @@
+#include "cli/output/record_printer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cstddef>
+#include <iterator>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/agent/followed_file.h"
+#include "net/client/client.h"
+#include "net/intake/record_json.h"
+#include "net/logger/log_text.h"
+#include "net/query/condition.h"
+#include "net/query/unicode.h"
+#include "net/records/text_line.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "raft/base/payload.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+#include "storage/format/utf8.h"
+
+namespace lignum::cli {
+
+Result<FieldChoice> FieldChoice::parse(std::string_view text) {
+  FieldChoice choice;
+  choice.only_ = text.empty();
+  while (!text.empty()) {
+    std::string_view name = text.substr(0, text.find(','));
+    text.remove_prefix(std::min(text.size(), name.size() + 1));
+    const bool hides = name.starts_with('-');
+    if (hides) name.remove_prefix(1);
+    if (name.empty()) {
+      return fail(Errc::kInvalidArgument,
+                  "write the names of fields like host,user.* or, to hide them, -host,-user.*");
+    }
+    (hides ? choice.hidden_ : choice.shown_).push_back(query::Condition::equals(name));
+    choice.only_ = choice.only_ || !hides;
+  }
+  return choice;
+}
+
+std::vector<FieldView> FieldChoice::chosen(const ReadRecord& record) const {
+  const auto is_in = [](const Names& names, std::string_view name) {
+    return std::ranges::any_of(names, [&](const auto& known) { return known.holds(name); });
+  };
+  std::vector<FieldView> fields;
+  std::ranges::copy_if(record.fields, std::back_inserter(fields), [&](const FieldView& field) {
+    return (!only_ || is_in(shown_, field.name)) && !is_in(hidden_, field.name);
+  });
+  return fields;
+}
+
+ContextLines::Piece ContextLines::on_match(const std::string& text) {
+  Piece piece{.text = {}, .after_a_break = std::exchange(left_out_, false)};
+  piece.is_cut = piece.after_a_break && before_.size() < size_.before;
+  for (const std::string& earlier : before_) piece.text += earlier;
+  piece.text += text;
+  before_.clear();
+  bytes_ = 0;
+  after_left_ = size_.after;
+  return piece;
+}
+
+std::optional<ContextLines::Piece> ContextLines::on_other(std::string text) {
+  if (after_left_ > 0) {
+    --after_left_;
+    return Piece{.text = std::move(text)};
+  }
+  bytes_ += text.size();
+  before_.push_back(std::move(text));
+  while (before_.size() > size_.before || bytes_ > kBytesMax) {
+    bytes_ -= before_.front().size();
+    before_.pop_front();
+    left_out_ = true;
+  }
+  return std::nullopt;
+}
+
+Highlighter make_highlighter(std::vector<query::Condition> conditions) {
+  return [conditions = std::move(conditions)](std::string_view text) {
+    std::vector<query::Span> spans;
+    for (const query::Condition& condition : conditions) {
+      std::ranges::copy(condition.find_all(text), std::back_inserter(spans));
+    }
+    std::ranges::sort(spans, {}, &query::Span::begin);
+    std::string out;
+    std::size_t at = 0;
+    for (const query::Span& span : spans) {
+      if (span.end <= at) continue;
+      const std::size_t begin = std::max(at, span.begin);
+      out += text.substr(at, begin - at);
+      out += "\x1b[7m";
+      out += text.substr(begin, span.end - begin);
+      out += "\x1b[27m";
+      at = span.end;
+    }
+    return out.append(text, at);
+  };
+}
+
+namespace {
+
+namespace json = boost::json;
+
+constexpr std::array<std::pair<std::string_view, OutputFormat>, 8> kFormats = {
+    {{"short", OutputFormat::kShort},
+     {"short-iso", OutputFormat::kShortIso},
+     {"verbose", OutputFormat::kVerbose},
+     {"cat", OutputFormat::kCat},
+     {"raw", OutputFormat::kRaw},
+     {"json", OutputFormat::kJson},
+     {"json-pretty", OutputFormat::kJsonPretty},
+     {"logfmt", OutputFormat::kLogfmt}}};
+
+std::string_view text_of(Bytes bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+std::string_view level_color(Level level) {
+  const auto number = static_cast<unsigned>(level);
+  if (number >= 17) return "\x1b[1;31m";
+  if (number >= 13) return "\x1b[1;33m";
+  if (number >= 9) return "\x1b[0m";
+  return "\x1b[2m";
+}
+
+void pretty(const json::object& object, std::string& out, std::size_t depth) {
+  const std::string indent(depth * 2 + 2, ' ');
+  if (object.empty()) {
+    out += "{}";
+    return;
+  }
+  out += "{";
+  bool first = true;
+  for (const auto& [name, value] : object) {
+    out += first ? "\n" : ",\n";
+    first = false;
+    out += indent + json::serialize(json::value(name)) + ": ";
+    if (const auto* inner = value.if_object()) {
+      pretty(*inner, out, depth + 1);
+    } else {
+      out += json::serialize(value);
+    }
+  }
+  out += "\n" + std::string(depth * 2, ' ') + "}";
+}
+
+// When it happened. Times that have no text are replaced by that of the append.
+TimeUs time_of(const ReadRecord& record) {
+  return has_rfc3339(record.event_time) ? record.event_time * 1000 : record.append_time;
+}
+
+// How much later than its event a record was appended, if that is worth a word; negative for an
+// event in the future.
+std::optional<std::chrono::milliseconds> delay_of(const ReadRecord& record) {
+  constexpr std::chrono::milliseconds kNotable{1000};
+  if (!has_rfc3339(record.event_time)) return std::nullopt;
+  const std::chrono::milliseconds delay(record.append_time / 1000 - record.event_time);
+  return delay > kNotable || delay < -kNotable ? std::optional(delay) : std::nullopt;
+}
+
+std::string print_logfmt(const ReadRecord& record, const PrintOptions& options) {
+  std::string out = "time=" + rfc3339(time_of(record), options.zone);
+  if (delay_of(record)) out += " append_time=" + rfc3339(record.append_time, options.zone);
+  if (record.level) out += fmt::format(" level={}", level_name(*record.level));
+  out += fmt::format(" stream={} shard={} offset={}", record.stream, record.shard.value(),
+                     record.offset.value());
+  if (record.key) net::add_logfmt_pair("key", text_of(*record.key), out);
+  net::add_logfmt_pair("msg", text_of(record.value), out);
+  for (const FieldView& field : record.fields) {
+    net::add_logfmt_pair(field.name, field.value, out);
+  }
+  return out;
+}
+
+// With the year, if it is not that of the append.
+std::string time_text(const ReadRecord& record, const PrintOptions& options) {
+  const TimeUs event = time_of(record);
+  std::string whole = rfc3339(event, options.zone);
+  if (options.format == OutputFormat::kShortIso) return whole;
+  std::string text = short_time(event, options.zone);
+  constexpr std::size_t kYear = 4;
+  constexpr std::size_t kMonthAndDay = 6;
+  const std::string year = whole.substr(0, kYear);
+  if (year != rfc3339(record.append_time, options.zone).substr(0, kYear)) {
+    text.insert(kMonthAndDay, " " + year);
+  }
+  return text;
+}
+
+std::string print_short(const ReadRecord& record, const PrintOptions& options) {
+  std::string out = fmt::format("{} {} ", time_text(record, options), record.stream);
+  const std::string_view level = record.level ? level_name(*record.level) : std::string_view("-");
+  out += fmt::format("{:<5} ", level);
+  out += text_of(record.value);
+  for (const FieldView& field : record.fields) {
+    // It only matters to `logctl follow`.
+    if (field.name == kPositionField) continue;
+    const bool plain = options.escaping == Escaping::kVisible;
+    net::add_logfmt_pair(field.name, plain ? records::without_colors(field.value) : field.value,
+                         out);
+  }
+  if (const auto delay = delay_of(record)) {
+    const auto seconds = std::chrono::round<std::chrono::seconds>(std::chrono::abs(*delay));
+    out += fmt::format(" (appended {} {})", human_duration(seconds),
+                       delay->count() > 0 ? "later" : "earlier");
+  }
+  return out;
+}
+
+std::string print_verbose(const ReadRecord& record, const PrintOptions& options) {
+  std::string out = fmt::format("{} {}/{} offset {}\n", rfc3339(time_of(record), options.zone),
+                                record.stream, record.shard.value(), record.offset.value());
+  out += fmt::format("    appended = {}\n", rfc3339(record.append_time, options.zone));
+  if (record.level) out += fmt::format("    level = {}\n", level_name(*record.level));
+  if (record.key) out += fmt::format("    key = {}\n", text_of(*record.key));
+  for (const FieldView& field : record.fields) {
+    out += fmt::format("    {} = {}\n", field.name, field.value);
+  }
+  return out + fmt::format("    message = {}", text_of(record.value));
+}
+
+std::string print_fields(const ReadRecord& record) {
+  std::string out;
+  for (const FieldView& field : record.fields) {
+    out += fmt::format("{}{}={}", out.empty() ? "" : ",", field.name, field.value);
+  }
+  return out;
+}
+
+// What may stand behind a '%' of a template.
+constexpr std::string_view kLetters = "tpoTEkslhn%";
+
+std::string expand_letter(char letter, const ReadRecord& record) {
+  switch (letter) {
+    case 't':
+      return std::string(record.stream);
+    case 'p':
+      return fmt::format("{}", record.shard.value());
+    case 'o':
+      return fmt::format("{}", record.offset.value());
+    case 'T':
+      return fmt::format("{}", record.append_time / 1000);
+    case 'E':
+      return fmt::format("{}", record.event_time);
+    case 'k':
+      return record.key ? std::string(text_of(*record.key)) : std::string();
+    case 's':
+      return std::string(text_of(record.value));
+    case 'l':
+      return record.level ? std::string(level_name(*record.level)) : std::string();
+    case 'h':
+      return print_fields(record);
+    case 'n':
+      return "\n";
+    default:
+      return std::string(1, letter);
+  }
+}
+
+std::string print_template(const ReadRecord& record, std::string_view text) {
+  std::string out;
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    const bool last = i + 1 == text.size();
+    if (text[i] == '%' && !last) {
+      out += expand_letter(text[++i], record);
+    } else if (text[i] == '\\' && !last) {
+      const char escaped = text[++i];
+      out += escaped == 'n' ? '\n' : escaped == 't' ? '\t' : escaped == '0' ? '\0' : escaped;
+    } else {
+      out += text[i];
+    }
+  }
+  return out;
+}
+
+std::string print_json(const ReadRecord& record, OutputFormat format) {
+  const json::object object = intake::json_record(record);
+  if (format == OutputFormat::kJson) return json::serialize(object);
+  std::string out;
+  pretty(object, out, 0);
+  return out;
+}
+
+std::string format_text(const ReadRecord& record, const PrintOptions& options) {
+  switch (options.format) {
+    case OutputFormat::kShort:
+    case OutputFormat::kShortIso:
+      return print_short(record, options);
+    case OutputFormat::kVerbose:
+      return print_verbose(record, options);
+    case OutputFormat::kCat:
+    case OutputFormat::kRaw:
+      return std::string(text_of(record.value));
+    case OutputFormat::kLogfmt:
+      return print_logfmt(record, options);
+    case OutputFormat::kJson:
+    case OutputFormat::kJsonPretty:
+      return print_json(record, options.format);
+  }
+  return {};
+}
+
+// Like visible(), but line breaks stay where the format puts them, and colours are left out.
+std::string visible_lines(std::string_view raw) {
+  const std::string plain = records::without_colors(raw);
+  std::string_view text = plain;
+  std::string out;
+  while (!text.empty()) {
+    const std::size_t end = text.find('\n');
+    out += visible(text.substr(0, end));
+    if (end == std::string_view::npos) break;
+    out += '\n';
+    text.remove_prefix(end + 1);
+  }
+  return out;
+}
+
+}  // namespace
+
+Result<OutputFormat> parse_output_format(std::string_view name) {
+  std::string known;
+  for (const auto& [text, format] : kFormats) {
+    if (text == name) return format;
+    known += fmt::format("{}{}", known.empty() ? "" : ", ", text);
+  }
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not an output format; use one of {}", name, known));
+}
+
+Result<void> check_template(std::string_view text) {
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    if (text[i] == '\\') {
+      ++i;
+      continue;
+    }
+    if (text[i] != '%') continue;
+    const std::string_view letter = text.substr(i + 1, 1);
+    if (letter.empty() || !kLetters.contains(letter.front())) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("'%{}' is unknown; use %t stream, %p shard, %o offset, %T append "
+                              "time, %E event time, %k key, %s value, %l level, %h fields, %n "
+                              "newline or %%",
+                              letter));
+    }
+    ++i;
+  }
+  return {};
+}
+
+std::string print_record(const ReadRecord& record, const PrintOptions& options) {
+  if (!options.fields.is_all()) {
+    const std::vector<FieldView> fields = options.fields.chosen(record);
+    ReadRecord shorter = record;
+    shorter.fields = fields;
+    PrintOptions rest = options;
+    rest.fields = {};
+    return print_record(shorter, rest);
+  }
+  if (options.record_template) {
+    const std::string text = print_template(record, *options.record_template);
+    return options.escaping == Escaping::kVisible ? visible_lines(text) : text;
+  }
+  std::string text = format_text(record, options);
+  if (options.escaping == Escaping::kVisible && options.format != OutputFormat::kRaw) {
+    text = visible_lines(text);
+  }
+  if (options.decorate && options.format <= OutputFormat::kCat) text = options.decorate(text);
+  if (options.color && record.level && options.format <= OutputFormat::kCat) {
+    text = fmt::format("{}{}\x1b[0m", level_color(*record.level), text);
+  }
+  return text + '\n';
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,152 @@
+#include "cli/output/terminal.h"
+
+#include <fmt/format.h>
+#include <sys/poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstddef>
+#include <cstdio>
+#include <cstdlib>
+#include <iostream>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "cli/output/exit_code.h"
+#include "raft/base/error.h"
+#include "storage/format/utf8.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr std::size_t kBufferBytes = std::size_t{64} << 10;
+
+bool wants_color(ColorChoice choice, bool tty) {
+  if (choice == ColorChoice::kAlways) return true;
+  if (choice == ColorChoice::kNever || !tty) return false;
+  const char* no_color = std::getenv("NO_COLOR");
+  const char* term = std::getenv("TERM");
+  return (no_color == nullptr || *no_color == '\0') && term != nullptr &&
+         std::string_view(term) != "dumb";
+}
+
+// Nobody can be told that stderr takes nothing; it must not end what is under way, as an exception
+// of fmt::print would.
+void write_status(std::string_view text) {
+  static_cast<void>(std::fwrite(text.data(), 1, text.size(), stderr));
+}
+
+}  // namespace
+
+Terminal::Terminal(ColorChoice color)
+    : data_is_tty_(::isatty(STDOUT_FILENO) != 0), status_is_tty_(::isatty(STDERR_FILENO) != 0) {
+  color_ = wants_color(color, data_is_tty_);
+}
+
+Terminal::~Terminal() { flush(); }
+
+void Terminal::give_up(int reason) {
+  // It may want to write, too.
+  buffer_.clear();
+  if (const auto act = std::exchange(last_act_, nullptr)) act();
+  // Whoever read us is gone; that is how pipelines end. Anything else is worth a word.
+  if (reason == EPIPE && !reader_required_) std::_Exit(static_cast<int>(ExitCode::kOk));
+  error("cannot write to standard output: " + std::generic_category().message(reason));
+  std::_Exit(static_cast<int>(ExitCode::kLocal));
+}
+
+void Terminal::data(std::string_view text) {
+  buffer_ += text;
+  if (buffer_.size() >= kBufferBytes) flush();
+}
+
+void Terminal::flush() {
+  std::string_view left = buffer_;
+  if (!left.empty() && data_is_tty_) end_progress();
+  while (!left.empty()) {
+    const auto written = ::write(STDOUT_FILENO, left.data(), left.size());
+    if (written < 0 && errno == EINTR) continue;
+    if (written < 0 && errno == EAGAIN) {
+      // Whoever made the pipe does not want to wait for it; we have to.
+      pollfd room{.fd = STDOUT_FILENO, .events = POLLOUT, .revents = 0};
+      ::poll(&room, 1, -1);
+      continue;
+    }
+    if (written < 0) give_up(errno);
+    left.remove_prefix(static_cast<std::size_t>(written));
+  }
+  buffer_.clear();
+}
+
+void Terminal::sync() {
+  flush();
+  // EINVAL: a pipe, a terminal.
+  if (::fdatasync(STDOUT_FILENO) != 0 && (errno == EIO || errno == ENOSPC || errno == EDQUOT)) {
+    give_up(errno);
+  }
+}
+
+void Terminal::status(std::string_view text) {
+  if (quiet_) return;
+  flush();
+  end_progress();
+  write_status(fmt::format("{}\n", text));
+}
+
+void Terminal::progress(std::string_view text) {
+  if (quiet_ || !status_is_tty_) return;
+  write_status(fmt::format("\r\x1b[K{}", text));
+  in_progress_ = true;
+}
+
+void Terminal::end_progress() {
+  if (std::exchange(in_progress_, false)) write_status("\r\x1b[K");
+}
+
+void Terminal::error(std::string_view text) {
+  end_progress();
+  write_status(fmt::format("logctl: {}\n", visible(text)));
+}
+
+void Terminal::ask(std::string_view text) {
+  flush();
+  end_progress();
+  write_status(text);
+}
+
+std::string Table::text() const {
+  std::vector<std::size_t> widths(rows_.front().size());
+  for (const auto& row : rows_) {
+    // The last cell of a row has nothing to its right and may be long.
+    for (std::size_t i = 0; i + 1 < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  std::string out;
+  for (const auto& row : rows_) {
+    for (std::size_t i = 0; i < row.size(); ++i) {
+      out += row[i];
+      if (i + 1 < row.size()) out.append(widths[i] - row[i].size() + 2, ' ');
+    }
+    out += '\n';
+  }
+  return out;
+}
+
+Result<void> confirm(Terminal& terminal, std::string_view what, std::string_view name) {
+  if (::isatty(STDIN_FILENO) == 0) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("{}: nothing was done; add --yes, because standard input is not a terminal",
+                    what));
+  }
+  terminal.ask(fmt::format("{}. Type the name to continue: ", what));
+  std::string answer;
+  if (std::getline(std::cin, answer) && answer == name) return {};
+  return fail(Errc::kInvalidArgument, "that is not the name; nothing was done");
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,215 @@
+// What logctl follow makes of the lines in a file: their times, and those of containers.
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <stdlib.h>
+
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <filesystem>
+#include <fstream>
+#include <ios>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "cli/agent/directory_watcher.h"
+#include "cli/agent/follow_state.h"
+#include "cli/agent/followed_file.h"
+#include "cli/agent/log_file.h"
+#include "cli/input/multiline.h"
+#include "cli/input/record_lines.h"
+#include "net/client/client.h"
+#include "net/intake/item_reader.h"
+#include "net/intake/record_input.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+#include "tests/storage/temporary_directory.h"
+
+namespace lignum::cli {
+namespace {
+
+namespace fs = std::filesystem;
+using testing::ElementsAre;
+using testing::IsSupersetOf;
+
+constexpr TimeMs kJanuary = 1'767'600'000'000;  // 2026-01-05T08:00:00Z
+
+class FollowLines : public testing::Test {
+ protected:
+  FollowLines() {
+    std::string pattern = testing::TempDir() + "lignum-lines-XXXXXX";
+    folder_ = ::mkdtemp(pattern.data());
+    path_ = folder_ + "/app.log";
+    write("");
+  }
+  ~FollowLines() override {
+    std::error_code ignored;
+    fs::remove_all(folder_, ignored);
+  }
+
+  void write(std::string_view text) const {
+    std::ofstream(path_, std::ios::binary | std::ios::app) << text;
+  }
+  // Begins to read the file, at the position behind the last record.
+  void start() {
+    file_.emplace(0, FileMark{.name = "a1", .path = path_, .position = position_},
+                  *LogFile::open(path_), input_, rule_);
+  }
+  // Reads to the end, `later` than before. The records that are complete then.
+  std::vector<Record> read(FollowedFile::Clock::duration later = {}) {
+    now_ += later;
+    std::string buffer(4096, '\0');
+    std::deque<FollowedRecord> read;
+    while (file_->read(buffer, now_, read) == FollowedFile::Progress::kRead) {
+    }
+    std::vector<Record> records;
+    for (FollowedRecord& record : read) {
+      position_ = record.position;
+      records.push_back(std::move(record.record));
+    }
+    return records;
+  }
+  // Each record as "LEVEL MESSAGE".
+  static std::vector<std::string> shown(const std::vector<Record>& records) {
+    std::vector<std::string> lines;
+    for (const Record& record : records) {
+      lines.push_back(
+          fmt::format("{} {}", record.level ? level_name(*record.level) : "-",
+                      std::string_view(reinterpret_cast<const char*>(record.value.data()),
+                                       record.value.size())));
+    }
+    return lines;
+  }
+
+  std::string folder_;
+  std::string path_;
+  intake::InputOptions input_{.from_file = true};
+  JoinRule rule_{.containers = true};
+  std::uint64_t position_ = 0;
+  FollowedFile::Clock::time_point now_ = FollowedFile::Clock::now();
+  std::optional<FollowedFile> file_;
+};
+
+// Otherwise everything written today has the time of an old line, and no search by time finds it.
+TEST_F(FollowLines, ALineWithoutATimeThatIsWrittenNowHappenedNow) {
+  start();
+  static_cast<void>(read());
+  write("2026-01-05T08:00:00Z schema 42 is in place\n  and its index\npayment refused\n");
+  auto records = read();
+  ASSERT_EQ(records.size(), 3U);
+  EXPECT_EQ(records[0].time, kJanuary);
+  EXPECT_EQ(records[1].time, kJanuary);
+  EXPECT_EQ(records[2].time, std::nullopt);
+  write("payment refused again\n2026-01-05T08:00:00Z schema 43\nwithout a newline");
+  records = read(std::chrono::milliseconds(100));
+  ASSERT_EQ(records.size(), 2U);
+  EXPECT_EQ(records[0].time, std::nullopt);
+  records = read(FollowedFile::kLineEndsAfter);
+  ASSERT_EQ(records.size(), 1U);
+  EXPECT_EQ(records[0].time, std::nullopt);
+}
+
+TEST_F(FollowLines, ALineThatWasThereBeforeHasTheTimeOfItsNeighbour) {
+  write("first\n2026-01-05T08:00:00Z schema 42 is in place\npayment refused\n");
+  const auto written = fs::last_write_time(path_) - std::chrono::hours(48);
+  fs::last_write_time(path_, written);
+  start();
+  auto records = read();
+  ASSERT_EQ(records.size(), 3U);
+  const auto at = std::chrono::file_clock::to_sys(written).time_since_epoch();
+  EXPECT_EQ(records[0].time, std::chrono::floor<std::chrono::milliseconds>(at).count());
+  EXPECT_EQ(records[2].time, kJanuary);
+  // Nothing was read during an outage.
+  write("2026-01-05T08:00:00Z again\nwhile no node answered\n");
+  records = read(std::chrono::minutes(10));
+  ASSERT_EQ(records.size(), 2U);
+  EXPECT_EQ(records[1].time, kJanuary);
+}
+
+TEST_F(FollowLines, OfAContainerAreReadAsTheProgramWroteThem) {
+  rule_.kind = JoinRule::Kind::kAuto;
+  start();
+  write(
+      "2026-01-05T08:00:00.5Z stdout F {\"level\":\"error\",\"msg\":\"payment refused\"}\n"
+      "2026-01-05T08:00:00.6Z stdout P ERROR a long line that \n"
+      "2026-01-05T08:00:00.7Z stderr F Traceback (most recent call last):\n"
+      "2026-01-05T08:00:00.8Z stdout F the runtime has cut\r\n"
+      "2026-01-05T08:00:00.9Z stderr F ValueError: no amount\n");
+  EXPECT_THAT(shown(read()),
+              ElementsAre("error {\"level\":\"error\",\"msg\":\"payment refused\"}"));
+  EXPECT_THAT(shown(read(RecordLines::kRecordEndsAfter)),
+              ElementsAre("error ERROR a long line that the runtime has cut",
+                          "- Traceback (most recent call last):\nValueError: no amount"));
+}
+
+TEST_F(FollowLines, ARestartBetweenTwoPartsLosesAndRepeatsNothing) {
+  start();
+  write(
+      "2026-01-05T08:00:00Z stdout F one\n2026-01-05T08:00:00Z stdout P two \n"
+      "2026-01-05T08:00:00Z stderr F three\n");
+  EXPECT_THAT(shown(read()), ElementsAre("- one"));
+  start();
+  EXPECT_THAT(shown(read()), ElementsAre());
+  write("2026-01-05T08:00:00Z stdout F parts\n");
+  EXPECT_THAT(shown(read()), ElementsAre("- two parts", "- three"));
+  start();
+  EXPECT_THAT(shown(read()), ElementsAre());
+}
+
+TEST_F(FollowLines, OfDockerMayHaveJsonInside) {
+  input_.format = intake::InputFormat::kJson;
+  rule_.objects = true;
+  start();
+  write(R"({"log":"{\"msg\":\"no route\",\"order\":42,\"time\":\"2020-01-01T00:00:00Z\"}\n",)"
+        R"("stream":"stdout","time":"2026-01-05T08:00:00Z"})"
+        "\n"
+        R"({"log":"plain\r\n","stream":"stderr","time":"2026-01-05T08:00:00Z"})"
+        "\n");
+  const auto records = read();
+  EXPECT_THAT(shown(records), ElementsAre("- no route", "- plain"));
+  std::vector<std::string> fields;
+  for (const Field& field : records.at(0).fields) fields.push_back(field.name + "=" + field.value);
+  EXPECT_THAT(fields, IsSupersetOf({"order=42", "stream=stdout"}));
+  EXPECT_EQ(records[0].time, kJanuary);
+  EXPECT_EQ(records[1].fields.back().name, "stream");
+}
+
+TEST_F(FollowLines, RawOnesStayAsTheyAre) {
+  input_.raw = true;
+  rule_.containers = false;
+  start();
+  write("2026-01-05T08:00:00Z stdout F one\r\n");
+  EXPECT_THAT(shown(read()), ElementsAre("- 2026-01-05T08:00:00Z stdout F one\r"));
+}
+
+TEST_F(FollowLines, KubernetesNamesTheirContainerInThePath) {
+  fs::create_directories(folder_ + "/pods/shop_cart-7d9_0f3c/web");
+  path_ = folder_ + "/pods/shop_cart-7d9_0f3c/web/0.log";
+  write("2026-01-05T08:00:00Z stdout F one\n");
+  input_.fields = {{.name = "pod", .value = "mine"}};
+  start();
+  const auto records = read();
+  std::vector<std::string> fields;
+  for (const Field& field : records.at(0).fields) fields.push_back(field.name + "=" + field.value);
+  EXPECT_THAT(fields,
+              ElementsAre("pod=mine", "file=" + path_, testing::StartsWith("file_position="),
+                          "namespace=shop", "container=web", "stream=stdout"));
+}
+
+// A listing sees a file twice if a rotation renames it meanwhile. Two links show the same.
+TEST(Folders, ARotatedFileIsFoundOnceUnderTwoNames) {
+  const TemporaryDirectory folder;
+  const std::string log = folder.path() + "/app.log";
+  std::ofstream(log + ".1") << "line\n";
+  std::filesystem::create_hard_link(log + ".1", log + ".2");
+  EXPECT_EQ(Folders().rotated(log, [](const FileFacts&) { return true; }).size(), 1U);
+}
+
+}  // namespace
+}  // namespace lignum::cli

@@ -1,0 +1,96 @@
+// What `logctl cluster watch` finds in successive reports.
+
+#include "cli/commands/cluster.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "net/client/client.h"
+#include "net/cluster/cluster_view.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+namespace {
+
+using testing::ElementsAre;
+using testing::IsEmpty;
+
+NodeView node(std::uint32_t id, const std::string& role) {
+  NodeGroupStat group;
+  group.group = GroupId(4);
+  group.role = role;
+  NodeStat stat;
+  stat.node = NodeId(id);
+  stat.groups = {group};
+  return {.member = {.node = NodeId(id), .address = "127.0.0.1:1"}, .stat = std::move(stat)};
+}
+
+NodeView silent(std::uint32_t id) {
+  return {.member = {.node = NodeId(id), .address = "127.0.0.1:1"},
+          .stat = fail(Errc::kUnavailable, "refused")};
+}
+
+StreamDescription stream(std::uint64_t id, std::string name) {
+  return {.id = StreamId(id), .name = std::move(name)};
+}
+
+class ClusterChangesTest : public testing::Test {
+ protected:
+  ClusterChangesTest() {
+    EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, {stream(1, "app")}), IsEmpty());
+  }
+  std::vector<std::string> update(const std::vector<NodeView>& nodes,
+                                  const std::vector<StreamDescription>& streams) {
+    std::vector<std::string> texts;
+    for (const ClusterChange& change : changes_.update(nodes, streams)) {
+      texts.push_back(change.text);
+    }
+    return texts;
+  }
+
+  ClusterChanges changes_;
+};
+
+TEST_F(ClusterChangesTest, AnUnchangedClusterHasNone) {
+  EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, {stream(1, "app")}), IsEmpty());
+}
+
+TEST_F(ClusterChangesTest, NodesComeAndGo) {
+  const std::vector<StreamDescription> streams = {stream(1, "app")};
+  EXPECT_THAT(update({node(1, "leader"), node(2, "follower"), silent(3)}, streams), IsEmpty());
+  EXPECT_THAT(update({node(1, "leader"), node(2, "follower"), node(3, "follower")}, streams),
+              ElementsAre("node 3 joined"));
+  EXPECT_THAT(update({node(1, "leader"), silent(2), node(3, "follower")}, streams),
+              ElementsAre("node 2 does not answer"));
+  EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, streams),
+              ElementsAre("node 2 answers again", "node 3 was removed"));
+}
+
+TEST(ClusterChanges, BeginWithTheNodesThatDoNotAnswer) {
+  ClusterChanges changes;
+  const auto first = changes.update({node(1, "leader"), silent(2)}, {stream(1, "app")});
+  ASSERT_EQ(first.size(), 1U);
+  EXPECT_EQ(first[0].text, "node 2 does not answer");
+  EXPECT_THAT(changes.update({node(1, "leader"), silent(2)}, {stream(1, "app")}), IsEmpty());
+}
+
+TEST_F(ClusterChangesTest, ALeaderHasMovedOnceThereIsANewOne) {
+  const std::vector<StreamDescription> streams = {stream(1, "app")};
+  EXPECT_THAT(update({node(1, "follower"), node(2, "candidate")}, streams), IsEmpty());
+  EXPECT_THAT(update({node(1, "follower"), node(2, "leader")}, streams),
+              ElementsAre("node 2 leads group 4"));
+}
+
+TEST_F(ClusterChangesTest, AStreamMadeAgainIsAnotherOne) {
+  EXPECT_THAT(update({node(1, "leader"), node(2, "follower")}, {stream(2, "app")}),
+              ElementsAre("stream app was deleted", "stream app was created"));
+}
+
+}  // namespace
+}  // namespace lignum::cli

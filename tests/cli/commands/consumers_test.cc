@@ -1,0 +1,208 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/command_line.h"
+#include "cli/config/completion.h"
+#include "cli/output/exit_code.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/verbs.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/utf8.h"
+#include "tests/cli/fake_client.h"
+
+namespace lignum::cli {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::Not;
+
+class Consumers : public testing::Test {
+ protected:
+  static constexpr TimeUs kHour = 3'600'000'000;
+
+  struct Run {
+    Outcome outcome;
+    std::string out;
+    std::string err;
+  };
+
+  Consumers() {
+    client_.make("app", 2);
+    client_.consumers["billing"] = {
+        .name = "billing", .state = "empty", .shards = {behind(0, 7), behind(1, 90)}};
+  }
+
+  // A shard that ends at 100 and got a record each second.
+  static ConsumerGroup::Shard behind(std::uint32_t number, std::uint64_t records) {
+    return {.stream = "app",
+            .number = ShardNumber(number),
+            .committed = Offset(100 - records),
+            .next = Offset(100),
+            .lag_records = records,
+            .lag_us = static_cast<TimeUs>(records) * 1'000'000};
+  }
+  static Result<Verb> parse(std::vector<std::string> words) {
+    words.insert(words.begin(), "consumers");
+    TRY_ASSIGN(parsed, parse_command_line(words, 10 * kHour));
+    return std::get<CommandLine>(parsed).verb;
+  }
+  // Runs `logctl consumers WORDS`.
+  Run run(std::vector<std::string> words) {
+    const auto verb = parse(std::move(words));
+    if (!verb) return {.outcome = std::unexpected(verb.error()), .out = {}, .err = {}};
+    testing::internal::CaptureStdout();
+    testing::internal::CaptureStderr();
+    Outcome outcome = call(*verb);
+    std::string out = testing::internal::GetCapturedStdout();
+    std::string err = testing::internal::GetCapturedStderr();
+    return {.outcome = std::move(outcome), .out = std::move(out), .err = std::move(err)};
+  }
+  Outcome call(const Verb& verb) {
+    Terminal terminal(ColorChoice::kNever);
+    Session session{
+        .client = client_, .terminal = terminal, .global = global_, .interrupted = interrupted_};
+    if (const auto* list = std::get_if<ConsumersListOptions>(&verb)) {
+      return run_consumers_list(session, *list);
+    }
+    if (const auto* seek = std::get_if<ConsumersSeekOptions>(&verb)) {
+      return run_consumers_seek(session, *seek);
+    }
+    if (const auto* remove = std::get_if<ConsumersDeleteOptions>(&verb)) {
+      return run_consumers_delete(session, *remove);
+    }
+    return run_consumers_describe(session, std::get<ConsumersDescribeOptions>(verb));
+  }
+  std::string refusal(std::vector<std::string> words) {
+    const Run refused = run(std::move(words));
+    return refused.outcome ? "was accepted" : refused.outcome.error().message();
+  }
+  ConsumerGroup& billing() { return client_.consumers.at("billing"); }
+
+  FakeClient client_;
+  GlobalOptions global_;
+  std::atomic<bool> interrupted_{false};
+};
+
+TEST_F(Consumers, AreListedWithAllRecordsAndTheWorstTime) {
+  EXPECT_EQ(run({"ls"}).out,
+            "CONSUMER GROUP  STATE  MEMBERS  LAG  LAG TIME  STREAMS\n"
+            "billing         empty  0        97   1m30s     app\n");
+  EXPECT_EQ(run({"ls", "-o", "json"}).out,
+            R"({"name":"billing","state":"empty","members":0,"streams":["app"],)"
+            R"("lag_records":97,"lag_ms":90000})"
+            "\n");
+}
+
+TEST_F(Consumers, HaveNoLagWithoutACommit) {
+  billing().shards = {behind(0, 0), behind(1, 0)};
+  billing().shards[1].committed = std::nullopt;
+  EXPECT_THAT(run({"describe", "billing"}).out,
+              HasSubstr("app     0      100        100  0    0s        -\n"
+                        "app     1      -          100  -    -         -\n"));
+  EXPECT_THAT(run({"ls"}).out, HasSubstr(" 0+   0s+ "));
+  EXPECT_THAT(run({"ls", "-o", "json"}).out, HasSubstr(R"("lag_partial":true)"));
+  billing().shards[0].committed = std::nullopt;
+  EXPECT_THAT(run({"ls"}).out, HasSubstr(" -    - "));
+  EXPECT_THAT(run({"describe", "billing", "-o", "json"}).out, Not(HasSubstr("lag_")));
+}
+
+TEST_F(Consumers, HaveNoLagIfAShardIsUnavailable) {
+  billing().shards[1].unavailable = Error(Errc::kTimeout, "no leader");
+  const Run listed = run({"ls"});
+  EXPECT_EQ(listed.outcome, ExitCode::kUnavailable);
+  EXPECT_THAT(listed.out, HasSubstr(" ?    ? "));
+  EXPECT_THAT(listed.err, HasSubstr("the lag in app/1 is unknown: no leader"));
+  EXPECT_THAT(run({"ls", "-o", "json"}).out, Not(HasSubstr("lag_")));
+  const Run described = run({"describe", "billing"});
+  EXPECT_EQ(described.outcome, ExitCode::kUnavailable);
+  EXPECT_THAT(described.out, HasSubstr("app     1      10         ?    ?    ? "));
+}
+
+TEST_F(Consumers, ReportRecordsThatTheyMissed) {
+  billing().shards[1].start = Offset(15);
+  EXPECT_THAT(run({"describe", "billing"}).err, HasSubstr("app/1: 5 records"));
+}
+
+TEST_F(Consumers, CannotControlTheTerminalOrBreakJson) {
+  const std::string odd = "a\x1b[2J\xff";
+  ConsumerGroup& group = client_.consumers[odd];
+  group = {.name = odd,
+           .state = "stable",
+           .protocol = odd,
+           .members = {{.id = odd, .instance = odd, .client = odd, .host = odd}},
+           .shards = {behind(0, 1)}};
+  group.shards[0].member = odd;
+  for (const Run& shown :
+       {run({"ls"}), run({"ls", "-o", "json"}), run({"describe", odd}),
+        run({"describe", odd, "-o", "json"}), run({"seek", odd, "app", "-n", "1", "--dry-run"})}) {
+    const std::string all = shown.out + shown.err;
+    EXPECT_THAT(all, HasSubstr("\\xff"));
+    EXPECT_THAT(all, Not(HasSubstr("\x1b")));
+    EXPECT_TRUE(is_utf8(all));
+  }
+}
+
+TEST_F(Consumers, AreMovedToThePositionsOfTail) {
+  using Kind = TailStart::Kind;
+  const auto target = [](const std::string& flag, const std::string& value) {
+    return std::get<ConsumersSeekOptions>(parse({"seek", "billing", "app", flag, value}).value())
+        .to;
+  };
+  EXPECT_EQ(target("--from", "start").kind, Kind::kEarliest);
+  EXPECT_EQ(target("--from", "end").kind, Kind::kLatest);
+  EXPECT_EQ(target("--from", "2h").time, 8 * kHour);
+  EXPECT_EQ(target("--since", "1h").time, 9 * kHour);
+  EXPECT_EQ(target("-n", "5").count, 5U);
+  EXPECT_THAT(refusal({"seek", "billing", "app"}), HasSubstr("one position"));
+  EXPECT_THAT(refusal({"seek", "billing", "app", "-n", "1", "-S", "1h"}),
+              HasSubstr("one position"));
+  EXPECT_THAT(refusal({"seek", "billing", "app", "--from", "5"}), HasSubstr("STREAM/SHARD"));
+  EXPECT_THAT(refusal({"seek", "billing", "app/0", "--shard", "1", "-n", "1"}),
+              HasSubstr("only one"));
+  EXPECT_THAT(refusal({"describe", ""}), HasSubstr("must not be empty"));
+}
+
+TEST_F(Consumers, ShowOldAndNewOffsets) {
+  EXPECT_EQ(run({"seek", "billing", "app/1", "--from", "42", "--dry-run"}).out,
+            "STREAM  SHARD  OLD  NEW\n"
+            "app     1      10   42\n");
+  EXPECT_THAT(client_.calls, Not(testing::Contains("seek billing app")));
+  const Run made = run({"seek", "audit", "app", "--shard", "1", "--from", "42", "-o", "json"});
+  EXPECT_EQ(made.out, "{\"stream\":\"app\",\"shard\":1,\"new\":42}\n");
+  EXPECT_THAT(made.err, HasSubstr("is created"));
+  EXPECT_THAT(client_.calls, testing::Contains("seek audit app"));
+}
+
+TEST_F(Consumers, AreChangedOnlyWithoutMembers) {
+  billing().members = {{.id = "one"}};
+  EXPECT_THAT(refusal({"seek", "billing", "app", "--from", "end"}), HasSubstr("has 1 member;"));
+  EXPECT_THAT(refusal({"delete", "billing", "--yes"}), HasSubstr("has 1 member;"));
+  billing().members.clear();
+  EXPECT_THAT(run({"delete", "billing", "--dry-run"}).err, HasSubstr("offsets in 2 shards"));
+  EXPECT_EQ(run({"delete", "billing", "--yes"}).outcome, ExitCode::kOk);
+  EXPECT_THAT(client_.consumers, IsEmpty());
+  EXPECT_THAT(refusal({"delete", "billing", "--yes"}), HasSubstr("does not exist"));
+}
+
+TEST_F(Consumers, HaveTheirNamesCompleted) {
+  EXPECT_THAT(complete_words({"consumers", "de"}), ElementsAre("describe", "delete"));
+  EXPECT_EQ(name_that_follows({"consumers", "seek", ""}), NameKind::kConsumers);
+  EXPECT_EQ(name_that_follows({"consumers", "seek", "billing", ""}), NameKind::kStream);
+}
+
+}  // namespace
+}  // namespace lignum::cli

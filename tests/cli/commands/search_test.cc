@@ -1,0 +1,327 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <chrono>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/command_line.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/verbs.h"
+#include "net/client/client.h"
+#include "net/reading/pattern_tail.h"
+#include "net/reading/reverse_tail.h"
+#include "net/reading/stream_choice.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+#include "tests/cli/fake_client.h"
+
+namespace lignum::cli {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+
+constexpr TimeUs kNow = 1'800'000'000'000'000;
+
+// Questions as they are typed, and what is printed.
+class SearchTest : public testing::Test {
+ protected:
+  void add(std::string_view value, std::vector<Field> fields = {},
+           std::optional<Level> level = Level::kInfo, const std::string& stream = "app") {
+    if (!client_.streams.contains(stream)) client_.make(stream);
+    Record record{.value = to_bytes(value), .level = level, .fields = std::move(fields)};
+    ASSERT_TRUE(client_.append_wait(stream, std::move(record)));
+  }
+
+  // What a command says beside its results.
+  std::string hint(std::vector<std::string> words) {
+    testing::internal::CaptureStderr();
+    static_cast<void>(print(std::move(words)));
+    return testing::internal::GetCapturedStderr();
+  }
+
+  std::string print(std::vector<std::string> words) {
+    if (words.front() != "count") words.insert(words.end(), {"-o", "cat"});
+    const auto parsed = parse_command_line(words, kNow);
+    if (!parsed) return parsed.error().message();
+    const Verb& verb = std::get<CommandLine>(*parsed).verb;
+    global_ = std::get<CommandLine>(*parsed).global;
+    testing::internal::CaptureStdout();
+    const Outcome outcome = [&] {
+      Terminal terminal(ColorChoice::kNever);
+      Session session{
+          .client = client_, .terminal = terminal, .global = global_, .interrupted = interrupted_};
+      const auto* count = std::get_if<CountOptions>(&verb);
+      return count != nullptr ? run_count(session, *count)
+                              : run_read(session, std::get<ReadOptions>(verb));
+    }();
+    const std::string out = testing::internal::GetCapturedStdout();
+    return outcome ? out : outcome.error().message();
+  }
+
+  FakeClient client_;
+  GlobalOptions global_;
+  std::atomic<bool> interrupted_{false};
+};
+
+TEST_F(SearchTest, FieldsAreCompared) {
+  add("a", {{.name = "host", .value = "web1"}});
+  add("b", {{.name = "host", .value = "web2"}});
+  add("c", {{.name = "host", .value = "web3"}, {.name = "user", .value = R"({"id":7})"}});
+  EXPECT_EQ(print({"read", "app", "host=web1", "host=web2"}), "a\nb\n");
+  EXPECT_EQ(print({"read", "app", "host!=web1"}), "b\nc\n");
+  EXPECT_EQ(print({"read", "app", "user.id=7"}), "c\n");
+  EXPECT_EQ(print({"read", "app", "user.id>7"}), "");
+  EXPECT_EQ(print({"read", "app", "host=web1 OR host=web3"}), "a\nc\n");
+  EXPECT_EQ(print({"read", "app", "host:web2"}), "b\n");
+  EXPECT_EQ(print({"read", "app", "host=="}), "");
+}
+
+TEST_F(SearchTest, TextIsFoundInTheMessageAndInFields) {
+  add("request failed", {{.name = "exception.type", .value = "KeyError"},
+                         {.name = "request_id", .value = "7f3a91c2"}});
+  add("request done", {{.name = "request_id", .value = "0b1c22d9"}});
+  for (const std::string& query : {"KeyError", "7f3a91c2", "exception.type:KeyError"}) {
+    EXPECT_EQ(print({"read", "app", "--query", query}), "request failed\n") << query;
+  }
+  EXPECT_EQ(print({"read", "app", "-g", "Key"}), "request failed\n");
+  EXPECT_EQ(print({"read", "app", "-v", "^7f3"}), "request done\n");
+  EXPECT_EQ(print({"read", "app", "--query", "msg:KeyError"}), "");
+}
+
+TEST_F(SearchTest, WordsArePastedText) {
+  add("GET /cart?id=7 500");
+  add("C:\\temp\\orders.db is locked");
+  add("key=\"a b\" refused", {{.name = "region", .value = "uk"}});
+  EXPECT_EQ(print({"read", "app", "/cart?id=7"}), "GET /cart?id=7 500\n");
+  EXPECT_EQ(print({"read", "app", "id=7"}), "GET /cart?id=7 500\n");
+  EXPECT_EQ(print({"read", "app", "C:\\temp"}), "C:\\temp\\orders.db is locked\n");
+  EXPECT_EQ(print({"read", "app", "key=\"a b\""}), "key=\"a b\" refused\n");
+  EXPECT_EQ(print({"read", "app", "key=a b"}), "key=\"a b\" refused\n");
+  EXPECT_EQ(print({"read", "app", "{region=\"uk\"}"}), "key=\"a b\" refused\n");
+  EXPECT_EQ(print({"read", "app", "region==uk"}), "key=\"a b\" refused\n");
+  add("done status=503 path=\"/a b\" ms=12");
+  for (const char* pasted : {"status=503 path=\"/a b\"", "path=\"/a b\" ms=12", "path=\"/a b\""}) {
+    EXPECT_EQ(print({"read", "app", pasted}), "done status=503 path=\"/a b\" ms=12\n") << pasted;
+  }
+  EXPECT_EQ(print({"read", "app", "status=503 ms=13"}), "");
+}
+
+// The exit code stays 0: finding nothing is a result.
+TEST_F(SearchTest, NamesOfFieldsThatNoRecordHasGetAHint) {
+  add("a", {{.name = "host", .value = "web1"}, {.name = "region", .value = "uk"}});
+  constexpr std::string_view kText = "no record has a field 'hots'; did you mean 'host'?\n";
+  for (const std::string verb : {"read", "tail", "count"}) {
+    EXPECT_EQ(hint({verb, "app", "hots=web1"}), kText);
+    EXPECT_EQ(hint({verb, "app", "hots!=web1"}), kText) << "although everything matches";
+    EXPECT_EQ(hint({verb, "app", "region:uk,de"}),
+              "several values are written region=uk region=de\n");
+    for (const std::string query : {"host=web2", "host!=web1", "host=web1", "-user:*", "missing"}) {
+      EXPECT_EQ(hint({verb, "app", "--query", query}), "") << query;
+    }
+  }
+  EXPECT_THAT(hint({"read", "app", "severity=error"}), HasSubstr("like level:error"));
+  add("b", {{.name = "unit", .value = "ssh.service"}});
+  EXPECT_EQ(hint({"tail", "app", "unit=ssh"}),
+            "some records have unit=ssh.service; unit:ssh finds them, too\n");
+  EXPECT_EQ(hint({"tail", "app", "unit:ssh missing"}), "");
+  EXPECT_THAT(hint({"read", "app", "body:x"}), HasSubstr("msg:timeout"));
+  EXPECT_THAT(hint({"read", "app", "stream=app"}), HasSubstr("beside the query"));
+  EXPECT_THAT(hint({"read", "app", "colour=red"}), HasSubstr("they have: host, region"));
+  EXPECT_THAT(hint({"read", "app", "--query", "07:23:15"}), HasSubstr("not in its text"));
+}
+
+TEST_F(SearchTest, PatternsAreAlternatives) {
+  add("a1");
+  add("b1");
+  add("a2");
+  add("c2");
+  EXPECT_EQ(print({"read", "app", "-g", "a", "-g", "b"}), "a1\nb1\na2\n");
+  EXPECT_EQ(print({"read", "app", "-g", "a", "-g", "b", "-v", "1", "-v", "x"}), "a2\n");
+  EXPECT_EQ(print({"read", "app", "-v", "1", "-v", "c"}), "a2\n");
+  EXPECT_EQ(print({"read", "app", "-g", "a", "--query", "a2 OR c2"}), "a2\n");
+  EXPECT_THAT(print({"read", "app", "-g", "("}), HasSubstr("-g: '(': this is not a regular"));
+  EXPECT_THAT(print({"read", "app", "--query", "(a"}), HasSubstr("--query: character 1"));
+}
+
+TEST_F(SearchTest, LevelsAreCompared) {
+  add("i");
+  add("w", {}, Level::kWarn);
+  add("e", {}, Level::kError);
+  add("n", {}, std::nullopt);
+  EXPECT_EQ(print({"read", "app", "-p", "warn"}), "w\ne\n");
+  EXPECT_EQ(print({"read", "app", "-p", "4"}), "w\ne\n");
+  EXPECT_EQ(print({"read", "app", "-p", "info..warn"}), "i\nw\n");
+  EXPECT_EQ(print({"read", "app", "level=warn"}), "w\n");
+  EXPECT_EQ(print({"read", "app", "level=warn w"}), "w\n");
+  EXPECT_EQ(print({"read", "app", "level:>warn"}), "e\n");
+  EXPECT_EQ(print({"read", "app", "--query", "-level:*"}), "n\n");
+}
+
+TEST_F(SearchTest, TheNewestComeFirst) {
+  for (const std::string_view value : {"a", "b", "c", "d"}) add(value);
+  EXPECT_EQ(print({"read", "app", "-r"}), "d\nc\nb\na\n");
+  EXPECT_EQ(print({"read", "app", "-r", "-n", "2"}), "d\nc\n");
+  EXPECT_EQ(print({"tail", "app", "-r", "-n", "2"}), "d\nc\n");
+  EXPECT_EQ(print({"read", "app/0", "-r", "--from", "1", "--to", "3"}), "c\nb\n");
+  EXPECT_EQ(print({"read", "app", "-r", "-g", "a|c"}), "c\na\n");
+  EXPECT_THAT(print({"tail", "-f", "app", "-r"}), HasSubstr("leave out -f or -r"));
+  client_.make("empty");
+  EXPECT_EQ(print({"read", "empty", "-r"}), "");
+}
+
+// Each record has half a window.
+TEST_F(SearchTest, AWindowThatIsTooLargeIsCut) {
+  const std::string large(ReverseTail::kWindowBytesMax / 2, 'x');
+  for (const char last : {'a', 'b', 'c', 'd'}) add(large + last);
+  client_.make("app2");
+  const std::string out = print({"read", "app", "-r"});
+  ASSERT_EQ(out.size(), 4 * (large.size() + 2));
+  EXPECT_EQ(out[large.size()], 'd');
+  EXPECT_EQ(out[out.size() - 2], 'a');
+}
+
+TEST_F(SearchTest, RecordsAroundAMatch) {
+  for (const std::string_view value : {"1", "2", "x3", "4", "5", "6", "7", "x8", "x9", "10"}) {
+    add(value);
+  }
+  EXPECT_EQ(print({"read", "app", "-g", "x", "-C", "1"}), "2\nx3\n4\n--\n7\nx8\nx9\n10\n");
+  EXPECT_EQ(print({"read", "app", "-g", "x", "-A", "1"}), "x3\n4\n--\nx8\nx9\n10\n");
+  EXPECT_EQ(print({"read", "app", "-g", "x", "-B", "4"}), "1\n2\nx3\n4\n5\n6\n7\nx8\nx9\n");
+  EXPECT_EQ(print({"read", "app", "-g", "x", "-C", "1", "-n", "1"}), "2\nx3\n4\n");
+  EXPECT_EQ(print({"tail", "app", "-g", "x", "-C", "1", "-n", "1"}), "x9\n10\n");
+  EXPECT_EQ(print({"read", "app", "-r", "-g", "x3", "-B", "1"}), "4\nx3\n");
+  EXPECT_THAT(print({"read", "app", "-C", "x"}), HasSubstr("-C"));
+}
+
+TEST_F(SearchTest, Counts) {
+  add("a", {{.name = "host", .value = "web1"}});
+  add("b", {{.name = "host", .value = "web2"}}, Level::kError);
+  add("c", {{.name = "host", .value = "web2"}}, std::nullopt);
+  EXPECT_EQ(print({"count", "app"}), "3\n");
+  EXPECT_EQ(print({"count", "app", "host=web2"}), "2\n");
+  EXPECT_EQ(print({"count", "app", "-o", "json"}), "{\"records\":3}\n");
+  const std::string bar(40, '#');
+  EXPECT_EQ(print({"count", "app", "--by", "level"}),
+            "error   1  " + bar + "\ninfo    1  " + bar + "\n(none)  1  " + bar + "\n");
+  EXPECT_EQ(print({"count", "app", "--by", "host"}),
+            "web2  2  " + bar + "\nweb1  1  " + bar.substr(20) + "\n");
+  EXPECT_EQ(print({"count", "app", "--by", "level", "-o", "json"}),
+            "{\"value\":\"error\",\"records\":1}\n{\"value\":\"info\",\"records\":1}\n"
+            "{\"value\":null,\"records\":1}\n");
+  EXPECT_THAT(print({"count", "app", "--by", "0s"}), HasSubstr("--by: '0s'"));
+}
+
+TEST_F(SearchTest, CountsBySeveralKeys) {
+  for (const char* status : {"200", "200", "500"}) {
+    add("a", {{.name = "host", .value = "wéb"}, {.name = "status", .value = status}});
+  }
+  add("b", {{.name = "host", .value = "db"}}, Level::kError);
+  EXPECT_THAT(print({"count", "app", "--by", "host,status"}),
+              testing::MatchesRegex("host  status  records\nwéb   200           2  #+\n"
+                                    "db    .none.        1  #+\nwéb   500           1  #+\n"));
+  EXPECT_EQ(print({"count", "app", "--by", "status, level", "-o", "json", "host=db"}),
+            R"({"values":{"level":"error","status":null},"records":1})"
+            "\n");
+  EXPECT_THAT(print({"count", "app", "--by", "a,b,c"}), HasSubstr("two fields at most"));
+  EXPECT_THAT(print({"count", "app", "--by", "1m,1h"}), HasSubstr("one duration at most"));
+  EXPECT_THAT(print({"count", "app", "--by", "host,"}), HasSubstr("--by: 'host,'"));
+  EXPECT_THAT(hint({"count", "app", "--by", "host,stauts"}), HasSubstr("did you mean 'status'?"));
+}
+
+TEST_F(SearchTest, SumsAndPercentilesOfANumber) {
+  for (int ms = 1; ms <= 100; ++ms) add("a", {{.name = "ms", .value = std::to_string(ms)}});
+  add("b", {{.name = "ms", .value = "slow"}}, Level::kWarn);
+  add("c", {{.name = "ms", .value = "-1234.5"}}, Level::kError);
+  EXPECT_EQ(print({"count", "app", "--by", "level", "--of", "ms"}),
+            "level  records     sum     avg     min     p50     p90     p99     max\n"
+            "error        1  -1,235  -1,235  -1,235  -1,235  -1,235  -1,235  -1,235\n"
+            "warn         1\n"
+            "info       100   5,050    50.5       1      50      90      99     100\n");
+  EXPECT_EQ(print({"count", "app", "--of", "ms", "-o", "json", "level:info..warn"}),
+            R"({"records":101,"numbers":100,"sum":5050,"avg":50.5,"min":1,"p50":50,"p90":90,)"
+            R"("p99":99,"max":100})"
+            "\n");
+  EXPECT_THAT(hint({"count", "app", "--of", "ms"}),
+              HasSubstr("1 of 102 records have no number in 'ms'"));
+}
+
+TEST_F(SearchTest, CountingByAFieldThatNoRecordHasSaysWhichThereAre) {
+  add("a", {{.name = "host", .value = "web1"}, {.name = "pid", .value = "7"}});
+  EXPECT_THAT(print({"count", "app", "--by", "hots"}), HasSubstr("(none)  1"));
+  EXPECT_THAT(hint({"count", "app", "--by", "hots"}),
+              HasSubstr("no record has a field 'hots'; did you mean 'host'?"));
+  EXPECT_THAT(hint({"count", "app", "--by", "colour"}),
+              HasSubstr("no record has a field 'colour'; they have: host, pid"));
+}
+
+TEST_F(SearchTest, AnEndBeforeTheBeginningIsRefused) {
+  add("a");
+  for (const char* verb : {"read", "count"}) {
+    EXPECT_THAT(print({verb, "app", "-S", "1h", "-U", "2h"}),
+                HasSubstr("the end is before the beginning"));
+  }
+}
+
+TEST_F(SearchTest, CountsByTimeWithEmptyRows) {
+  client_.make("app");
+  for (const TimeMs minute : {0, 0, 3}) {
+    Record record{.time = 1'700'000'040'000 + minute * 60'000, .value = to_bytes("x")};
+    ASSERT_TRUE(client_.append_wait("app", std::move(record)));
+  }
+  EXPECT_THAT(print({"count", "app", "--by", "1m", "--utc"}),
+              testing::MatchesRegex("Nov 14 22:14:00  2  #+\nNov 14 22:15:00  0\n"
+                                    "Nov 14 22:16:00  0\nNov 14 22:17:00  1  #+\n"));
+}
+
+TEST_F(SearchTest, APatternFollowsStreamsThatAreMadeLater) {
+  add("one", {}, Level::kInfo, "pod-1");
+  std::vector<std::string> told;
+  const auto tail = PatternTail::open(client_, {"pod-*"}, {.follow = true},
+                                      [&](std::string_view line) { told.emplace_back(line); });
+  ASSERT_TRUE(tail);
+  add("two", {}, Level::kInfo, "pod-2");
+  add("other", {}, Level::kInfo, "web");
+  std::vector<std::string> streams;
+  for (auto item = (*tail)->next({}); item && !std::holds_alternative<Tail::End>(*item);
+       item = (*tail)->next({})) {
+    if (const auto* record = std::get_if<ReadRecord>(&*item)) streams.emplace_back(record->stream);
+  }
+  EXPECT_THAT(streams, ElementsAre("pod-1", "pod-2"));
+  EXPECT_THAT(told, ElementsAre("-- pod-2 was created --"));
+}
+
+// Appended now, after it happened.
+TEST_F(SearchTest, TimesAreThoseOfTheEvents) {
+  client_.make("app");
+  for (const auto& [time, value] : {std::pair(1'600'000'000'000, "night job failed"),
+                                    std::pair(1'600'000'600'000, "night job ok")}) {
+    Record record{.time = time, .value = to_bytes(value)};
+    ASSERT_TRUE(client_.append_wait("app", std::move(record)));
+  }
+  EXPECT_EQ(print({"read", "app", "-S", "@1600000000", "-U", "@1600000600"}), "night job failed\n");
+  EXPECT_EQ(print({"read", "app", "--from", "@1600000000.001"}), "night job ok\n");
+  EXPECT_EQ(print({"tail", "app", "-U", "@1600000600", "-n", "1"}), "night job failed\n");
+  EXPECT_EQ(print({"read", "app", "-U", "@1600000600", "--by", "append"}), "");
+  EXPECT_EQ(print({"count", "app", "-S", "@1600000600"}), "1\n");
+  EXPECT_THAT(print({"read", "app", "--by", "level"}), HasSubstr("event or append"));
+}
+
+TEST_F(SearchTest, ACursorLeavesOutStreamsThatAreGone) {
+  const TailStart start = start_after("v2:1:0=5;2:0=7", {{"b", StreamId(2)}, {"c", StreamId(3)}});
+  EXPECT_EQ(start.kind, TailStart::Kind::kCursor);
+  EXPECT_EQ(start.cursor, "v2:2:0=7");
+  EXPECT_EQ(start_after("", {{"b", StreamId(2)}}).kind, TailStart::Kind::kEarliest);
+  EXPECT_EQ(start_after("v2:1:0=5", {}).kind, TailStart::Kind::kEarliest);
+}
+
+}  // namespace
+}  // namespace lignum::cli

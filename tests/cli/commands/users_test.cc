@@ -1,0 +1,204 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <expected>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/command_line.h"
+#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "cli/verbs.h"
+#include "net/client/client.h"
+#include "net/client/client_access.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "tests/cli/fake_client.h"
+
+namespace lignum::cli {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::Not;
+
+template <class... Ts>
+struct Overloaded : Ts... {
+  using Ts::operator()...;
+};
+
+class Users : public testing::Test {
+ protected:
+  struct Run {
+    Outcome outcome;
+    std::string out;
+    std::string err;
+  };
+  // Runs `logctl users WORDS`.
+  Run run(std::vector<std::string> words) {
+    words.insert(words.begin(), "users");
+    const auto parsed = parse_command_line(words, 0);
+    if (!parsed) return {.outcome = std::unexpected(parsed.error()), .out = {}, .err = {}};
+    testing::internal::CaptureStdout();
+    testing::internal::CaptureStderr();
+    Outcome outcome = [&] {
+      Terminal terminal(ColorChoice::kNever);
+      Session session{
+          .client = client_, .terminal = terminal, .global = global_, .interrupted = interrupted_};
+      return std::visit(
+          Overloaded{[&](const UsersAddOptions& o) { return run_users_add(session, o); },
+                     [&](const UsersSetOptions& o) { return run_users_set(session, o); },
+                     [&](const UsersListOptions& o) { return run_users_list(session, o); },
+                     [&](const UsersRemoveOptions& o) { return run_users_remove(session, o); },
+                     [&](const KeyAddOptions& o) { return run_key_add(session, o); },
+                     [&](const KeyRemoveOptions& o) { return run_key_remove(session, o); },
+                     [](const auto&) -> Outcome { return fail(Errc::kInternal, "another verb"); }},
+          std::get<CommandLine>(*parsed).verb);
+    }();
+    std::string out = testing::internal::GetCapturedStdout();
+    std::string err = testing::internal::GetCapturedStderr();
+    return {.outcome = std::move(outcome), .out = std::move(out), .err = std::move(err)};
+  }
+  std::string refusal(std::vector<std::string> words) {
+    const Run refused = run(std::move(words));
+    return refused.outcome ? "was accepted" : refused.outcome.error().message();
+  }
+  void add_ada() { ASSERT_TRUE(run({"add", "ada", "--admin"}).outcome); }
+
+  FakeClient client_;
+  GlobalOptions global_{
+      .words = {}, .access = {.endpoints = {"10.0.0.1:7400"}}, .zone = Zone::kUtc};
+  std::atomic<bool> interrupted_{false};
+};
+
+TEST_F(Users, AreAddedWithALoginLineOnStandardOutput) {
+  client_.address = "10.0.0.7:7400";
+  const Run added = run({"add", "ada", "--admin"});
+  ASSERT_TRUE(added.outcome) << added.outcome.error().message();
+  const auto line = parse_login_line(added.out);
+  ASSERT_TRUE(line) << line.error().message();
+  EXPECT_EQ(added.out, print_login_line(*line) + "\n");
+  EXPECT_EQ(line->user, "ada");
+  EXPECT_THAT(line->endpoints, ElementsAre("10.0.0.7:7400"));
+  EXPECT_THAT(added.err, HasSubstr("not shown again"));
+  EXPECT_THAT(added.err, HasSubstr("everybody has to log in"));
+  EXPECT_THAT(added.err, Not(HasSubstr(line->key)));
+  EXPECT_THAT(run({"add", "bob", "--read", "app"}).err, Not(HasSubstr("everybody has to log in")));
+}
+
+TEST_F(Users, HaveRightsOnNamesAndTheirBeginnings) {
+  add_ada();
+  ASSERT_TRUE(run({"add", "shop", "--read", "app-*,web", "--read", "db", "--write", "web",
+                   "--write-rate", "10MiB/s"})
+                  .outcome);
+  const User& shop = client_.users.at("shop");
+  EXPECT_THAT(shop.rules, ElementsAre(AccessRule{"read", "app-*"}, AccessRule{"read", "web"},
+                                      AccessRule{"read", "db"}, AccessRule{"write", "web"}));
+  EXPECT_EQ(shop.write_rate, 10U << 20);
+  EXPECT_EQ(shop.read_rate, 0U);
+}
+
+TEST_F(Users, HaveRightsOnConsumerGroups) {
+  add_ada();
+  EXPECT_THAT(run({"add", "shop", "--group", "shop-*,audit"}).err, Not(HasSubstr("no stream")));
+  ASSERT_TRUE(run({"set", "shop", "--revoke", "group audit"}).outcome);
+  EXPECT_THAT(client_.users.at("shop").rules, ElementsAre(AccessRule{"group", "shop-*"}));
+  EXPECT_THAT(run({"ls"}).out, HasSubstr("group shop-*"));
+}
+
+TEST_F(Users, KeepTheirQuotasWhenOtherSettingsChange) {
+  add_ada();
+  ASSERT_TRUE(run({"add", "shop", "--search-cpu", "50%", "--max-shards", "0"}).outcome);
+  ASSERT_TRUE(run({"set", "shop", "--read", "app"}).outcome);
+  EXPECT_THAT(run({"ls"}).out, HasSubstr("read app; search-cpu 50%; max-shards 0"));
+  ASSERT_TRUE(run({"set", "shop", "--search-cpu", "unlimited"}).outcome);
+  EXPECT_EQ(client_.users.at("shop").search_cpu, 0U);
+  for (const char* wrong : {"50", "0%", "%", "0.5%"}) {
+    EXPECT_THAT(refusal({"set", "shop", "--search-cpu", wrong}), HasSubstr("such as 50%"));
+  }
+  EXPECT_THAT(refusal({"set", "shop", "--max-shards", "many"}), HasSubstr("must be a number"));
+}
+
+TEST_F(Users, AreChangedRuleByRule) {
+  add_ada();
+  ASSERT_TRUE(
+      run({"add", "shop", "--read", "app", "--write", "app", "--read-rate", "5MB"}).outcome);
+  const Run set = run({"set", "shop", "--read", "app", "--read", "web", "--revoke", "write app"});
+  ASSERT_TRUE(set.outcome) << set.outcome.error().message();
+  EXPECT_THAT(set.err, HasSubstr("user shop: read app, web; reads at most"));
+  const User& shop = client_.users.at("shop");
+  EXPECT_THAT(shop.rules, ElementsAre(AccessRule{"read", "app"}, AccessRule{"read", "web"}));
+  EXPECT_EQ(shop.read_rate, 5'000'000U);
+  ASSERT_TRUE(run({"set", "shop", "--read-rate", "unlimited"}).outcome);
+  EXPECT_EQ(client_.users.at("shop").read_rate, 0U);
+  EXPECT_THAT(refusal({"set", "shop", "--revoke", "write app"}),
+              HasSubstr("has no right 'write app'; nothing was changed. It has: read app, web"));
+  EXPECT_THAT(refusal({"set", "shp", "--admin"}), HasSubstr("did you mean 'shop'?"));
+}
+
+TEST_F(Users, AreToldOfStreamsThatAreMissing) {
+  add_ada();
+  client_.make("app");
+  const Run added = run({"add", "bob", "--read", "ap,app,a*,*"});
+  EXPECT_TRUE(added.outcome);
+  EXPECT_THAT(added.err, HasSubstr("no stream matches 'ap' yet; did you mean 'app'?"));
+  EXPECT_THAT(added.err, Not(HasSubstr("'app' yet")));
+  EXPECT_THAT(added.err, Not(HasSubstr("*' yet")));
+}
+
+TEST_F(Users, WrongWordsAreExplained) {
+  for (const auto& [words, complaint] :
+       std::vector<std::pair<std::vector<std::string>, std::string>>{
+           {{"add", "bob", "--write-rate", "10"}, "--write-rate: "},
+           {{"add", "bob", "--write-rate", "0"}, "'unlimited' removes the limit"},
+           {{"add", "bob", "--reed", "a"}, "did you mean '--read'?"},
+           {{"set", "bob"}, "nothing to change"},
+           {{"set", "bob", "--revoke", "raed app"}, "did you mean 'read'?"},
+           {{"set", "bob", "--revoke", "read"}, "--revoke: 'read' is not a right and its names"},
+           {{"set", "bob", "--revoke", "admin x"}, "--revoke: 'admin x'"},
+           {{"key", "rm", "bob", "x"}, "NUMBER: 'x'"},
+           {{"remove", "bob"}, "did you mean 'rm'?"}}) {
+    EXPECT_THAT(refusal(words), HasSubstr(complaint)) << testing::PrintToString(words);
+  }
+}
+
+TEST_F(Users, AreListedWithARowForEachKey) {
+  EXPECT_THAT(run({"ls"}).err, HasSubstr("no users yet"));
+  add_ada();
+  ASSERT_TRUE(run({"add", "shop", "--write", "app-*", "--write-rate", "10MiB"}).outcome);
+  ASSERT_TRUE(run({"key", "add", "shop"}).outcome);
+  client_.users.at("shop").keys.front().used = 1'764'000'000'000'000;
+  EXPECT_EQ(run({"ls"}).out,
+            "USER  KEY  LAST USED     WRITES      READS  RIGHTS\n"
+            "ada   1    never         -           -      admin\n"
+            "shop  1    Nov 24 16:00  10.0 MiB/s  -      write app-*\n"
+            "      2    never\n");
+  EXPECT_THAT(run({"ls", "-o", "json"}).out,
+              HasSubstr(R"({"name":"shop","rights":[{"right":"write","names":"app-*"}],)"
+                        R"("write_rate":10485760,"keys":[{"number":1,"created":")"));
+}
+
+TEST_F(Users, AreRemovedAfterAQuestion) {
+  add_ada();
+  EXPECT_THAT(refusal({"rm", "ada"}), HasSubstr("Removing user ada makes its 1 key invalid"));
+  EXPECT_EQ(client_.users.size(), 1U);
+  ASSERT_TRUE(run({"rm", "ada", "--yes"}).outcome);
+  EXPECT_THAT(client_.users, IsEmpty());
+}
+
+TEST_F(Users, LoseOneKey) {
+  add_ada();
+  ASSERT_TRUE(run({"key", "add", "ada"}).outcome);
+  EXPECT_THAT(refusal({"key", "rm", "ada", "3"}), HasSubstr("has no key 3"));
+  EXPECT_THAT(refusal({"key", "rm", "ada", "1"}), HasSubstr("(last use: never)"));
+  ASSERT_TRUE(run({"key", "rm", "ada", "1", "-y"}).outcome);
+  ASSERT_EQ(client_.users.at("ada").keys.size(), 1U);
+  EXPECT_EQ(client_.users.at("ada").keys.front().number, 2U);
+}
+
+}  // namespace
+}  // namespace lignum::cli

@@ -1,0 +1,260 @@
+// Which lines become one record.
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/input/multiline.h"
+#include "cli/input/record_lines.h"
+#include "net/intake/item_reader.h"
+#include "raft/base/error.h"
+#include "raft/base/random.h"
+
+namespace lignum::cli {
+namespace {
+
+using testing::ElementsAre;
+
+std::vector<std::string> records(std::string_view text,
+                                 const JoinRule& rule = {.kind = JoinRule::Kind::kAuto}) {
+  LineJoiner joiner(rule);
+  std::uint64_t number = 0;
+  while (!text.empty()) {
+    const std::size_t end = std::min(text.find('\n'), text.size());
+    joiner.add({.text = std::string(text.substr(0, end)), .begin = ++number});
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  joiner.end();
+  std::vector<std::string> found;
+  while (const auto joined = joiner.next()) found.push_back(joined->text);
+  return found;
+}
+
+TEST(Join, JavaTracesBelongToTheirMessage) {
+  const std::string error =
+      "10:00:00 ERROR cannot save\n"
+      "java.lang.IllegalStateException: no connection\n"
+      "\tat shop.Db.open(Db.java:17)\n"
+      "Caused by: java.net.ConnectException: refused\n"
+      "\t... 2 more";
+  EXPECT_THAT(records(error + "\n10:00:01 INFO trying again"),
+              ElementsAre(error, "10:00:01 INFO trying again"));
+  const std::string first = "java.lang.Error: one\n\tat a.B.c(B.java:1)";
+  const std::string second = "java.lang.Error: two\n\tat a.B.c(B.java:1)";
+  EXPECT_THAT(records(first + "\n" + second), ElementsAre(first, second));
+}
+
+TEST(Join, PythonTracesAndTheirCauses) {
+  const std::string trace =
+      "ERROR:root:failed\n"
+      "Traceback (most recent call last):\n"
+      "  File \"a.py\", line 1, in <module>\n"
+      "    f()\n"
+      "ValueError: bad\n"
+      "\n"
+      "During handling of the above exception, another exception occurred:\n"
+      "\n"
+      "Traceback (most recent call last):\n"
+      "  File \"a.py\", line 3, in <module>\n"
+      "KeyError: 'x'";
+  EXPECT_THAT(records(trace + "\nINFO:root:next"), ElementsAre(trace, "INFO:root:next"));
+  EXPECT_THAT(records(trace + "\n\nINFO:root:next"), ElementsAre(trace, "", "INFO:root:next"));
+  const std::string alone = "Traceback (most recent call last):\n  File \"b.py\"\nOSError";
+  EXPECT_THAT(records(alone + "\n" + alone), ElementsAre(alone, alone));
+}
+
+TEST(Join, GoPanicsWithAllGoroutines) {
+  const std::string panic =
+      "panic: index out of range [5] with length 3\n"
+      "\n"
+      "goroutine 1 [running]:\n"
+      "main.(*Cart).Save(0xc000012345, {0x1, 0x2})\n"
+      "\t/src/cart.go:8 +0x1d\n"
+      "created by main.main in goroutine 7\n"
+      "\t/src/main.go:12 +0x25\n"
+      "\n"
+      "goroutine 7 [chan receive]:\n"
+      "main.main()\n"
+      "\t/src/main.go:14 +0x25\n"
+      "exit status 2";
+  EXPECT_THAT(records("started\n" + panic + "\nstarted (again)"),
+              ElementsAre("started", panic, "started (again)"));
+}
+
+TEST(Join, DotNetTraces) {
+  const std::string trace =
+      "Unhandled exception. System.InvalidOperationException: bad\n"
+      " ---> System.Exception: inner\n"
+      "   at Shop.Db.Open() in /src/Db.cs:line 5\n"
+      "--- End of stack trace from previous location ---\n"
+      "   at Shop.Cart.Save()";
+  EXPECT_THAT(records(trace + "\ninfo: next"), ElementsAre(trace, "info: next"));
+}
+
+TEST(Join, OrdinaryLinesStayAlone) {
+  EXPECT_THAT(records("one\n\ntwo: three.four (five)\ncom.shop.Cart: saved\nsix"),
+              ElementsAre("one", "", "two: three.four (five)", "com.shop.Cart: saved", "six"));
+}
+
+TEST(Join, NothingIsJoinedToAnObject) {
+  const JoinRule rule{.kind = JoinRule::Kind::kAuto, .objects = true};
+  EXPECT_THAT(
+      records("{\"a\":1}\njava.lang.Error: x\n\tat a.B.c(B.java:1)\n{\"a\":2}\n  x", rule),
+      ElementsAre("{\"a\":1}", "java.lang.Error: x\n\tat a.B.c(B.java:1)", "{\"a\":2}", "  x"));
+}
+
+TEST(Join, APatternStartsRecords) {
+  const JoinRule rule{.kind = JoinRule::Kind::kPattern,
+                      .record_starts = *compile_record_start("^\\d{4}-")};
+  EXPECT_THAT(records("rest\n2026-1 a\nb\n\n2026-2 c", rule),
+              ElementsAre("rest", "2026-1 a\nb\n", "2026-2 c"));
+  EXPECT_EQ(compile_record_start("(").error().code(), Errc::kInvalidArgument);
+}
+
+TEST(Join, ARecordHasALimit) {
+  const std::string line = " " + std::string(LineJoiner::kJoinedBytesMax / 2, 'x');
+  EXPECT_THAT(records("a\n" + line + "\n" + line), ElementsAre("a\n" + line, line));
+}
+
+// A source that has `text`, then nothing for a while, then `later`.
+TEST(Join, ARecordEndsAfterAWhile) {
+  constexpr auto kSilences = RecordLines::kRecordEndsAfter / JoinedItems::kSilence;
+  std::string_view text = "error\n\tat a\n";
+  std::int64_t silences = 0;
+  intake::ItemReader items(
+      [&](char* buffer, std::size_t /*bytes*/) -> Result<std::size_t> {
+        if (text.empty() && ++silences <= kSilences) {
+          return fail(Errc::kTimeout, "nothing yet");
+        }
+        std::memcpy(buffer, text.data(), text.size());
+        const std::size_t bytes = text.size();
+        text.remove_prefix(bytes);
+        return bytes;
+      },
+      {});
+  JoinedItems joined(items, {.kind = JoinRule::Kind::kAuto});
+  const auto first = joined.next();
+  ASSERT_TRUE(first && *first);
+  EXPECT_EQ((*first)->text, "error\n\tat a");
+  EXPECT_EQ(silences, kSilences);
+  EXPECT_EQ(joined.number(), 1U);
+  EXPECT_EQ(joined.next_number(), 3U);
+  EXPECT_FALSE(*joined.next());
+}
+
+const JoinRule kContainers{.kind = JoinRule::Kind::kAuto, .containers = true};
+
+// A line of a container's log file: "o a" is a line of stdout, "e+ b" a part of one of stderr.
+std::string container_line(std::string_view text) {
+  const std::size_t space = text.find(' ');
+  return fmt::format("2026-12-19T10:00:00Z {} {} {}", text[0] == 'o' ? "stdout" : "stderr",
+                     space == 2 ? "P" : "F", text.substr(space + 1));
+}
+
+// Each record with the position behind it.
+std::vector<std::string> taken(RecordLines& lines) {
+  std::vector<std::string> records;
+  while (const auto record = lines.next()) {
+    records.push_back(fmt::format("{} {}", record->next, record->lines.text));
+  }
+  return records;
+}
+
+TEST(RecordLines, TheOutputsOfAContainerAreJoinedApart) {
+  RecordLines lines(kContainers);
+  std::uint64_t at = 0;
+  for (const std::string_view text : {"o+ {\"a\":", "e Traceback (most recent call last):", "o 1}",
+                                      "o x", "e   File \"a.py\"", "e ValueError", "e y", "o z"}) {
+    lines.add({.text = container_line(text), .begin = at, .end = at + 1}, {});
+    ++at;
+  }
+  // Where reading begins again if it stops here.
+  EXPECT_THAT(taken(lines), ElementsAre("0 {\"a\":1}",
+                                        "0 Traceback (most recent call last):\n  File \"a.py\"\n"
+                                        "ValueError",
+                                        "6 x"));
+  lines.end({});
+  EXPECT_THAT(taken(lines), ElementsAre("7 y", "8 z"));
+}
+
+TEST(RecordLines, ALineWaitsForItsLastPart) {
+  RecordLines lines(kContainers);
+  RecordLines::Clock::time_point now;
+  lines.add({.text = container_line("o+ one "), .begin = 0, .end = 1}, now);
+  lines.add({.text = container_line("e other"), .begin = 1, .end = 2}, now);
+  lines.end({});
+  lines.end_quiet(now += RecordLines::kRecordEndsAfter);
+  EXPECT_THAT(taken(lines), ElementsAre());
+  lines.add({.text = container_line("o+ two "), .begin = 2, .end = 3}, now);
+  lines.end_quiet(now += RecordLines::kPartsEndAfter);
+  EXPECT_THAT(taken(lines), ElementsAre("0 one two ", "3 other"));
+}
+
+struct ContainerFile {
+  std::vector<std::string> lines;
+  // What the program wrote.
+  std::vector<std::string> records;
+};
+
+ContainerFile random_file(Random& random) {
+  constexpr int kLines = 40;
+  ContainerFile file;
+  std::array<std::string, 2> cut;
+  for (int i = 0; i < kLines || !cut[0].empty() || !cut[1].empty(); ++i) {
+    const std::size_t output = random.below(2);
+    const char letter = output == 0 ? 'o' : 'e';
+    const bool is_cut = i < kLines && random.chance(1, 3);
+    const std::string word = fmt::format("{}{}.", letter, i);
+    file.lines.push_back(container_line(fmt::format("{}{} {}", letter, is_cut ? "+" : "", word)));
+    cut.at(output) += word;
+    if (!is_cut) file.records.push_back(std::exchange(cut.at(output), ""));
+  }
+  return file;
+}
+
+// A reader that stops and begins again, also between two records that overlap.
+struct RestartingReader {
+  std::uint64_t next = 0;
+  std::array<std::uint64_t, RecordLines::kOutputs> ends{};
+  std::vector<std::string> records;
+
+  void run_once(const std::vector<std::string>& file, Random& random) {
+    RecordLines lines(kContainers);
+    for (std::size_t i = 0; i < ends.size(); ++i) lines.skip(i, ends.at(i));
+    const std::uint64_t stop = std::min(next + 1 + random.below(30), file.size());
+    for (std::uint64_t at = next; at < stop; ++at) {
+      lines.add({.text = file[at], .begin = at, .end = at + 1}, {});
+    }
+    lines.end({});
+    for (std::uint64_t left = random.below(10); left > 0; --left) {
+      const auto record = lines.next();
+      if (!record) return;
+      records.push_back(record->lines.text);
+      next = record->next;
+      ends.at(record->output) = record->lines.end;
+    }
+  }
+};
+
+TEST(RecordLines, RestartsLoseAndRepeatNothing) {
+  Random random(7);
+  for (int round = 0; round < 300; ++round) {
+    const ContainerFile file = random_file(random);
+    RestartingReader reader;
+    while (reader.next < file.lines.size()) reader.run_once(file.lines, random);
+    ASSERT_THAT(reader.records, testing::UnorderedElementsAreArray(file.records));
+  }
+}
+
+}  // namespace
+}  // namespace lignum::cli
