@@ -6,53 +6,37 @@ lignum_library(lignum_words
   PUBLIC lignum_vocabulary PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
 
 # logctl: everything but main is a library, so that tests link it.
+# The sources that include CLI11 come first, so that few unity batches parse it.
+file(GLOB logctl_commands CONFIGURE_DEPENDS commands/*.cc)
 lignum_library(lignum_cli
   SOURCES
-    commands/append.cc
-    append_arguments.cc
-    append/append_report.cc
-    commands/backup.cc
-    admin_arguments.cc
-    commands/bench.cc
-    bench_command.cc
-    config/cluster_access.cc
-    commands/cluster.cc
-    commands/cluster_verify.cc
+    ${logctl_commands}
     command_line.cc
     config/completion.cc
-    config/contexts.cc
-    output/exit_code.cc
     config/global_flags.cc
-    input/input_file.cc
-    commands/login.cc
-    commands/nodes.cc
     program.cc
-    commands/read.cc
-    read_arguments.cc
-    input/record_lines.cc
-    output/record_printer.cc
-    commands/streams.cc
-    output/terminal.cc
-    config/text_file.cc
-    commands/users.cc
-    commands/verify.cc
-    config/flag_value.cc
-    agent/file_set.cc
-    agent/file_set_rotation.cc
+    agent/agent.cc
     agent/directory_watcher.cc
+    agent/file_set.cc
     agent/follow_state.cc
     agent/followed_file.cc
-    agent/agent.cc
     agent/journal_file.cc
     agent/journal_record.cc
     agent/journal_set.cc
     agent/log_file.cc
     agent/sent_records.cc
-    input/multiline.cc
-  APART
+    append/append_report.cc
     append/append_stream.cc
-    commands/consumers.cc
-    commands/shards.cc
+    config/cluster_access.cc
+    config/contexts.cc
+    config/flag_value.cc
+    config/text_file.cc
+    input/input_file.cc
+    input/multiline.cc
+    input/record_lines.cc
+    output/exit_code.cc
+    output/record_printer.cc
+    output/terminal.cc
   PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_intake lignum_query lignum_reading
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_edges lignum_bench lignum_scrub lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH

@@ -1,17 +1,23 @@
 #pragma once
 
-// Parses the command line into options.
+// Parses the command line into the global options and an action.
 
 #include <string>
 #include <variant>
 #include <vector>
 
+#include "cli/commands/command.h"
 #include "cli/config/completion.h"
-#include "cli/options.h"
+#include "cli/config/global_flags.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
 namespace lignum::cli {
+
+struct CommandLine {
+  GlobalOptions global;
+  Action action;
+};
 
 // The command line asks for this text: print it and end.
 struct HelpText {

@@ -1,3 +1,5 @@
+#include "cli/agent/agent.h"
+
 #include <fmt/format.h>
 #include <sys/resource.h>
 
@@ -12,24 +14,23 @@
 #include <memory>
 #include <optional>
 #include <set>
-#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
-#include "cli/append/append_report.h"
-#include "cli/append/append_stream.h"
-#include "cli/output/exit_code.h"
 #include "cli/agent/file_set.h"
+#include "cli/agent/follow_options.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/journal_set.h"
 #include "cli/agent/sent_records.h"
-#include "cli/options.h"
-#include "cli/output/terminal.h"
-#include "cli/verbs.h"
+#include "cli/append/append_options.h"
+#include "cli/append/append_report.h"
+#include "cli/append/append_stream.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
 #include "net/client/client.h"
 #include "net/reading/pause.h"
 #include "raft/base/error.h"
@@ -234,14 +235,14 @@ class Follower {
   Clock::time_point quiet_since_;
 };
 
-constexpr std::chrono::milliseconds kLookEvery{100};
+constexpr std::chrono::milliseconds kScanEvery{100};
 // While the client has no room for more records.
 constexpr std::chrono::milliseconds kRetryEvery{10};
 constexpr std::chrono::milliseconds kStoreEvery{1000};
 // Shorter interruptions, such as a change of leader, are not reported.
 constexpr std::chrono::milliseconds kOutagePatience{2000};
 // How long the last records may take after SIGTERM. Those that take longer are read again.
-constexpr std::chrono::milliseconds kLastPatience{5000};
+constexpr std::chrono::milliseconds kShutdownPatience{5000};
 // How often the agent checks that the log still has its last record.
 constexpr std::chrono::milliseconds kProbeEvery{5000};
 constexpr std::size_t kReadBytes = std::size_t{256} << 10;
@@ -329,7 +330,7 @@ Outcome Follower::run() {
       look();
       // With thousands of files a look takes longer. It gets a tenth of the time.
       const auto done = Clock::now();
-      look_at = done + std::max<Clock::duration>(kLookEvery, 9 * (done - now));
+      look_at = done + std::max<Clock::duration>(kScanEvery, 9 * (done - now));
     }
     if (std::exchange(files_changed_, false)) store();
     if (!log_is_open_) {
@@ -348,7 +349,7 @@ Outcome Follower::run() {
     if (failed_ || (options_.once && at_ends)) break;
     watch_outage(now);
     store_if_due(now);
-    if (!busy) pause_for(records_.empty() ? kLookEvery : kRetryEvery);
+    if (!busy) pause_for(records_.empty() ? kScanEvery : kRetryEvery);
   }
   return finish();
 }
@@ -596,11 +597,11 @@ bool Follower::send() {
 Outcome Follower::finish() {
   files_.end_records({.last_line = options_.once}, records_);
   if (journal_) journal_->end_records(records_);
-  const auto until = Clock::now() + kLastPatience;
+  const auto until = Clock::now() + kShutdownPatience;
   bool done = !log_is_open_;
   while (!done && (options_.once || Clock::now() < until)) {
     // Without once, the last records have a limited time.
-    done = send() && client_->flush_for(kLookEvery);
+    done = send() && client_->flush_for(kScanEvery);
   }
   const Delivery::State state = delivery_.state();
   if (log_is_open_ && records_.empty() && state.on_their_way == 0 && !state.failure) {

@@ -134,7 +134,7 @@ class FileSet {
   void check_closed(const FileId& id);
   void check_all_closed();
 
-  // file_set_rotation.cc has what follows.
+  // Rotation handling.
 
   // Continues a file that is not open, where its content is now. Remembers it if that is nowhere.
   void reopen(FileMark mark);

@@ -15,10 +15,10 @@
 #include <utility>
 #include <vector>
 
+#include "cli/agent/follow_options.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/journal_file.h"
 #include "cli/input/multiline.h"
-#include "cli/options.h"
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"

@@ -7,11 +7,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "cli/agent/follow_options.h"
 #include "cli/agent/journal_file.h"
 #include "cli/input/multiline.h"
-#include "cli/options.h"
 #include "net/client/client.h"
 #include "net/intake/record_intake.h"
 

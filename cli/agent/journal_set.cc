@@ -9,6 +9,7 @@
 #include <array>
 #include <cerrno>
 #include <chrono>
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -24,12 +25,12 @@
 #include <utility>
 #include <vector>
 
+#include "cli/agent/follow_options.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/journal_file.h"
 #include "cli/agent/journal_record.h"
 #include "cli/agent/log_file.h"
-#include "cli/options.h"
 #include "cli/input/record_lines.h"
 #include "net/client/client.h"
 #include "raft/base/check.h"

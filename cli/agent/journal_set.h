@@ -11,12 +11,12 @@
 #include <unordered_map>
 #include <vector>
 
+#include "cli/agent/follow_options.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/journal_file.h"
 #include "cli/agent/journal_record.h"
 #include "cli/input/multiline.h"
-#include "cli/options.h"
 #include "net/intake/record_intake.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

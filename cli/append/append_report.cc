@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "cli/input/input_file.h"
-#include "cli/options.h"
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"
@@ -25,7 +24,6 @@
 #include "net/text/quantity_text.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/mutex.h"
 
 namespace lignum::cli {
 

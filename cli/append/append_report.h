@@ -14,8 +14,8 @@
 #include <thread>
 #include <vector>
 
+#include "cli/append/append_options.h"
 #include "cli/input/input_file.h"
-#include "cli/options.h"
 #include "net/client/client.h"
 #include "net/intake/item_reader.h"
 #include "net/intake/record_intake.h"

@@ -12,11 +12,10 @@
 #include <string>
 #include <string_view>
 
-#include "cli/output/exit_code.h"
+#include "cli/append/append_options.h"
+#include "cli/config/session.h"
 #include "cli/input/input_file.h"
-#include "cli/options.h"
-#include "cli/verbs.h"
-#include "net/client/client.h"
+#include "cli/output/exit_code.h"
 #include "net/reading/stream_choice.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

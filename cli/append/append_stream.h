@@ -5,9 +5,9 @@
 #include <cstddef>
 #include <string>
 
+#include "cli/append/append_options.h"
+#include "cli/config/session.h"
 #include "cli/input/input_file.h"
-#include "cli/options.h"
-#include "cli/verbs.h"
 #include "net/reading/stream_choice.h"
 #include "raft/base/error.h"
 

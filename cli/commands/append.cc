@@ -1,9 +1,12 @@
-// `logctl append`: reads items from files or a pipe and appends them, one by one or as one batch
-// with an expected offset.
+// `logctl append`: appends lines, items or JSON objects to a stream.
+
+#include "cli/commands/append.h"
 
 #include <fmt/format.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <chrono>
 #include <cstddef>
@@ -17,28 +20,317 @@
 #include <utility>
 #include <vector>
 
+#include "cli/append/append_options.h"
 #include "cli/append/append_report.h"
 #include "cli/append/append_stream.h"
-#include "cli/output/exit_code.h"
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
 #include "cli/input/input_file.h"
 #include "cli/input/multiline.h"
-#include "cli/options.h"
 #include "cli/input/record_lines.h"
+#include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/client/producer_batch.h"
 #include "net/intake/item_reader.h"
 #include "net/intake/record_input.h"
 #include "net/intake/record_intake.h"
 #include "net/reading/stream_choice.h"
+#include "net/records/level_words.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
+#include "storage/format/compression.h"
+#include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 
 namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kAppendHelp = R"(
+Examples:
+  service | logctl append app --json             # a service that logs to its standard output
+  echo 'disk is hot' | logctl append app -l warn -F host=web1
+  logctl append app --json < events.ndjson       # members become fields
+  logctl append other --records < app.ndjson     # the output of 'logctl read app -o json'
+  echo '<13>backup done' | logctl append app --syslog
+  logctl append app/0 --expect-offset 42 event   # only if 42 is the next offset
+  journalctl -o json | logctl append journal --json
+
+Levels and times of the common loggers and servers are recognised, in JSON and at the beginning of
+lines, which are stored unchanged. A level that is a number counts only if the record shows whose it
+is, or with --levels. A time without a zone is local.
+Odd lines: a line that cannot be parsed is stored as text, with the reason in the field parse_error.
+A record over 1 MiB is stored in parts, with the fields partial_id, partial_ordinal and
+partial_last. With --strict append stops at such a line instead, and shows how to continue.
+Input from a file: append stops after a record that could not be stored, and names the missing
+lines. If no node can be reached at the start, it ends at once with exit code 5.
+Input from a pipe: append waits for a node as long as the pipe is open. If a record is not stored
+within --deadline, it continues with the next one and lists the missing records at the end. The
+first Ctrl-C does not end it before the end of the input.)";
+
+}  // namespace
+
+void JoinArguments::declare(CLI::App& verb, const std::string& usual) {
+  verb.add_option("--multiline", multiline,
+                  "auto: stack traces and indented lines belong to the line before them; off: each "
+                  "line is a record [" +
+                      usual + "]");
+  verb.add_option("--record-starts", record_starts,
+                  "A record starts at each line that matches this RE2 pattern: '^\\d{4}-'");
+}
+
+Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
+                         intake::InputFormat format) {
+  const std::string& multiline = arguments.multiline;
+  if (!multiline.empty() && multiline != "auto" && multiline != "off") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--multiline takes auto or off, not '{}'; for a pattern, use "
+                            "--record-starts",
+                            multiline));
+  }
+  if (arguments.record_starts && !multiline.empty()) {
+    return fail(Errc::kInvalidArgument, "--multiline and --record-starts cannot be used together");
+  }
+  JoinRule rule{.kind = usual, .objects = format == intake::InputFormat::kJson};
+  if (!multiline.empty()) {
+    rule.kind = multiline == "auto" ? JoinRule::Kind::kAuto : JoinRule::Kind::kOff;
+  }
+  if (arguments.record_starts) {
+    TRY_ASSIGN(pattern,
+               flag_value("--record-starts", compile_record_start(*arguments.record_starts)));
+    rule.kind = JoinRule::Kind::kPattern;
+    rule.record_starts = std::move(pattern);
+  }
+  const bool has_lines =
+      format == intake::InputFormat::kLines || format == intake::InputFormat::kJson;
+  if (rule.kind != JoinRule::Kind::kOff && !has_lines) {
+    return fail(Errc::kInvalidArgument,
+                "--multiline and --record-starts cannot be used with --null or --records");
+  }
+  return rule;
+}
+
+namespace {
+
+Result<void> append_tuning(const AppendArguments& arguments, AppendOptions& options) {
+  if (arguments.batch) {
+    TRY_ASSIGN(bytes, flag_value("--batch", parse_size(*arguments.batch)));
+    // Where one record more must still fit.
+    constexpr std::size_t kMost = kBatchBytesMax - kRecordBytesMax;
+    if (bytes < 1 || bytes > kMost) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--batch: '{}' is out of range; it goes from 1 byte to {}",
+                              *arguments.batch, human_bytes(kMost)));
+    }
+    options.batch_bytes = bytes;
+  }
+  if (arguments.linger) {
+    // Not to wait is what linger begins with.
+    const bool none = parse_duration(*arguments.linger) == std::chrono::microseconds(0);
+    if (!none) TRY(flag_value("--linger", parse_wait(*arguments.linger)));
+    TRY_ASSIGN(linger, parse_duration(*arguments.linger));
+    options.linger = linger;
+  }
+  if (arguments.deadline) {
+    TRY_ASSIGN(deadline, flag_value("--deadline", parse_wait(*arguments.deadline)));
+    options.deadline = deadline;
+  }
+  if (arguments.expect_offset) {
+    TRY_ASSIGN(offset, flag_value("--expect-offset", parse_whole_number(*arguments.expect_offset)));
+    options.expected_offset = offset;
+  }
+  return {};
+}
+
+Result<intake::InputFormat> input_format(const AppendArguments& arguments) {
+  const bool objects = arguments.json || arguments.records;
+  if ((arguments.null && objects) || (arguments.json && arguments.records)) {
+    return fail(Errc::kInvalidArgument, "--null, --json and --records cannot be used together");
+  }
+  if (arguments.options.input.syslog && objects) {
+    return fail(Errc::kInvalidArgument, "--syslog cannot be used together with JSON");
+  }
+  if (arguments.records) return intake::InputFormat::kRecords;
+  if (arguments.json) return intake::InputFormat::kJson;
+  return arguments.null ? intake::InputFormat::kNull : intake::InputFormat::kLines;
+}
+
+// A name, or a syslog number as -p takes it.
+Result<Level> parse_level(const std::string& text) {
+  if (const auto level = level_from_name(text)) return *level;
+  if (text.size() == 1 && text[0] >= '0' && text[0] <= '7') {
+    return level_from_syslog(static_cast<std::uint8_t>(text[0] - '0'));
+  }
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}' is not a level; use trace, debug, info, notice, warn, error, "
+                          "critical, alert, fatal or a syslog number from 0 to 7",
+                          text));
+}
+
+// The members of JSON objects that are no fields; nothing else has members.
+Result<void> name_members(const AppendArguments& arguments, intake::InputOptions& input) {
+  const std::array<std::pair<std::string_view, const std::optional<std::string>*>, 4> flags = {
+      {{"--key-field", &arguments.key_field},
+       {"--level-field", &arguments.level_field},
+       {"--time-field", &arguments.time_field},
+       {"--message-field", &arguments.message_field}}};
+  for (const auto& [flag, member] : flags) {
+    if (*member && !arguments.json) {
+      return fail(Errc::kInvalidArgument, fmt::format("{} needs --json", flag));
+    }
+  }
+  input.key_field = arguments.key_field;
+  input.level_field = arguments.level_field;
+  input.time_field = arguments.time_field;
+  input.message_field = arguments.message_field;
+  return {};
+}
+
+// How levels are recognised.
+Result<void> name_levels(const AppendArguments& arguments, intake::InputOptions& input) {
+  if (input.raw && (arguments.json || arguments.records || input.syslog || arguments.levels)) {
+    return fail(Errc::kInvalidArgument,
+                "--raw cannot be used together with --json, --records, --syslog or --levels");
+  }
+  if (!arguments.levels) return {};
+  if (arguments.records) {
+    return fail(Errc::kInvalidArgument, "--levels and --records cannot be used together");
+  }
+  input.scale = records::scale_from_name(*arguments.levels);
+  if (input.scale) return {};
+  return fail(Errc::kInvalidArgument, fmt::format("--levels: '{}' is unknown; use {}",
+                                                  *arguments.levels, records::kScaleNames));
+}
+
+Result<void> check_keep_shards(const AppendArguments& arguments) {
+  if (!arguments.options.input.keep_shards) return {};
+  if (!arguments.records) return fail(Errc::kInvalidArgument, "--keep-shards needs --records");
+  if (arguments.expect_offset) {
+    return fail(Errc::kInvalidArgument,
+                "--keep-shards and --expect-offset cannot be used together");
+  }
+  if (!arguments.options.create) return {};
+  return fail(Errc::kInvalidArgument,
+              "--keep-shards and --create cannot be used together; create the stream with the "
+              "original's number of shards first");
+}
+
+// The fields and the key of every record must leave room for its value.
+Result<void> check_common_parts(const intake::InputOptions& input) {
+  constexpr std::size_t kBytesMax = kRecordBytesMax / 4;
+  constexpr std::size_t kFieldsMax = kRecordHeadersMax / 2;
+  std::size_t bytes = input.key ? input.key->size() : 0;
+  for (const Field& field : input.fields) bytes += field.name.size() + field.value.size();
+  if (bytes <= kBytesMax && input.fields.size() <= kFieldsMax) return {};
+  return fail(Errc::kTooLarge, fmt::format("-k and -F: at most {} and {} fields on every record",
+                                           human_bytes(kBytesMax), kFieldsMax));
+}
+
+}  // namespace
+
+void AppendArguments::declare(CLI::App& app) {
+  CLI::App* verb = app.add_subcommand("append", "Append lines, items or JSON objects to a stream");
+  verb->add_option("STREAM", options.stream, "The stream (STREAM/SHARD with --expect-offset)")
+      ->required();
+  verb->add_option("FILE", options.files, "Files; '-' or none: standard input");
+  declare_flags(verb);
+  join.declare(*verb, "off");
+  verb->footer(kAppendHelp);
+}
+
+void AppendArguments::declare_flags(CLI::App* verb) {
+  verb->add_flag("-0,--null", null, "Items end with NUL instead of newline");
+  verb->add_flag("--json", json,
+                 "Each line is a JSON object: message, level and time are "
+                 "taken from it, other members become fields");
+  verb->add_flag("--records", records, "Each line is a record as printed by 'read -o json'");
+  verb->add_flag("--keep-shards", options.input.keep_shards,
+                 "With --records: append each record to the shard that it was read from");
+  verb->add_flag("--strict", options.input.strict,
+                 "Stop at the first line that cannot be parsed or is over 1 MiB");
+  verb->add_flag("--syslog", options.input.syslog, "Lines begin with a syslog <PRI>");
+  verb->add_option("-k,--key", key,
+                   "Key of the records; records with the same key keep their order");
+  verb->add_option("--key-field", key_field, "With --json: the member with the key");
+  verb->add_option("-l,--level", level,
+                   "Level of records that have none: a name or a syslog number");
+  verb->add_option("-F,--field", fields,
+                   "Add the field name=value to every record; may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
+  verb->add_flag("--raw", options.input.raw,
+                 "Keep lines as they are: recognise no level, no time and no container runtime");
+  verb->add_option("--levels", levels,
+                   "Whose numbers the levels are: pino, python, syslog or otel [recognised]");
+  verb->add_option("--level-field", level_field,
+                   "With --json: the member with the level [the usual names]");
+  verb->add_option("--time-field", time_field,
+                   "With --json: the member with the time [the usual names]");
+  verb->add_option("--message-field", message_field,
+                   "With --json: the member with the message [the usual names]");
+  verb->add_option("--expect-offset", expect_offset,
+                   "Append the input as one batch, only if this is the shard's next offset");
+  verb->add_option("-z,--compress", options.compression, "none, gzip, snappy, lz4 or zstd");
+  verb->add_option("--batch", batch, "Largest batch, at most 7MiB [256KiB]");
+  verb->add_option("--linger", linger, "Wait this long for a batch to fill [0s]");
+  verb->add_option("--deadline", deadline,
+                   "Give up a record that is not stored after this time [30s; pipe: no limit]");
+  verb->add_flag("--create", options.create, "Create the stream if it does not exist");
+  verb->add_flag("--tee", options.tee, "Copy the appended items to standard output");
+  verb->add_option("-o,--output", output, "json: print an acknowledgement for each record");
+}
+
+Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind usual) {
+  AppendOptions options = arguments.options;
+  TRY_ASSIGN(format, input_format(arguments));
+  options.input.format = format;
+  TRY_ASSIGN(rule, resolve(arguments.join, usual, format));
+  options.rule = std::move(rule);
+  const bool has_lines =
+      format == intake::InputFormat::kLines || format == intake::InputFormat::kJson;
+  options.rule.containers = has_lines && !options.input.raw;
+  if (arguments.expect_offset && options.tee) {
+    return fail(Errc::kInvalidArgument, "--expect-offset and --tee cannot be used together");
+  }
+  if (options.files.empty()) options.files = {"-"};
+  if (!arguments.key.empty()) options.input.key = arguments.key;
+  TRY(check_keep_shards(arguments));
+  TRY(name_members(arguments, options.input));
+  TRY(name_levels(arguments, options.input));
+  if (!arguments.level.empty()) {
+    TRY_ASSIGN(level, flag_value("-l", parse_level(arguments.level)));
+    options.input.level = level;
+  }
+  for (const std::string& field : arguments.fields) {
+    const std::size_t equals = field.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return fail(Errc::kInvalidArgument, fmt::format("-F takes name=value, not '{}'", field));
+    }
+    if (field.substr(0, equals) == kLevelHeader) {
+      return fail(Errc::kInvalidArgument, "the field 'level' is reserved; use -l");
+    }
+    options.input.fields.push_back(
+        {.name = field.substr(0, equals), .value = field.substr(equals + 1)});
+  }
+  TRY(check_common_parts(options.input));
+  if (!codec_from_name(options.compression)) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("'{}' is not a codec; use none, gzip, snappy, lz4 or zstd",
+                            options.compression));
+  }
+  TRY(append_tuning(arguments, options));
+  if (!arguments.output.empty() && arguments.output != "json") {
+    return fail(Errc::kInvalidArgument, "append -o takes only json");
+  }
+  options.json_acks = arguments.output == "json";
+  return options;
+}
 
 namespace {
 
@@ -485,5 +777,52 @@ Outcome run_append(Session& session, const AppendOptions& options) {
   Appender appender(session, options, shards);
   return append_files(session, options, appender, 0, std::nullopt);
 }
+
+namespace {
+
+// An outage must not end the program that writes to the pipe, nor lose its lines.
+void wait_for_node(const AppendOptions& append, ClientOptions& options) {
+  // Short, because append checks after each request whether it must give up.
+  constexpr std::chrono::milliseconds kRequestTimeout{2000};
+  options.append_deadline = append.deadline.value_or(kForever);
+  options.wait_while_halted = !append.deadline;
+  options.connect_later = true;
+  options.request_timeout = std::min(options.request_timeout, kRequestTimeout);
+}
+
+void configure_append(const AppendOptions& append, ClientOptions& options) {
+  options.append_deadline = deadline_of(append);
+  options.stop_at_failure = !append.from_pipe;
+  if (append.from_pipe) wait_for_node(append, options);
+  options.batch_bytes = append.batch_bytes;
+  options.linger = append.linger;
+  options.compression = append.compression;
+}
+
+Outcome start_append(Runtime& runtime, AppendOptions options) {
+  options.input.from_file = std::ranges::all_of(options.files, is_regular_file);
+  options.from_pipe = !options.expected_offset && std::ranges::any_of(options.files, is_pipe);
+  runtime.outlasts_writer = options.from_pipe;
+  return run_with_client(
+      runtime, [&](Session& session) { return run_append(session, options); },
+      [&](ClientOptions& client) { configure_append(options, client); });
+}
+
+class AppendCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { arguments_.declare(app); }
+
+  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+    TRY_ASSIGN(options, resolve(arguments_));
+    return [options](Runtime& runtime) { return start_append(runtime, options); };
+  }
+
+ private:
+  AppendArguments arguments_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_append_command() { return std::make_unique<AppendCommand>(); }
 
 }  // namespace lignum::cli

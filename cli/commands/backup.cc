@@ -1,7 +1,8 @@
-#include "cli/commands/backup.h"
+// `logctl backup`: creates, lists, verifies and deletes backups of a cluster.
 
 #include <fmt/format.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
 #include <atomic>
 #include <boost/json/array.hpp>
@@ -20,9 +21,13 @@
 #include <utility>
 #include <vector>
 
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
 #include "cli/config/cluster_access.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/global_flags.h"
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
 #include "net/backup/backup_check.h"
 #include "net/backup/backup_expiry.h"
@@ -44,6 +49,65 @@
 namespace lignum::cli {
 
 namespace {
+
+constexpr const char* kBackupHelp = R"(
+Each backup has all records that were acknowledged before it began, but copies only what the last
+one lacks. It has the users and the settings of streams, and never the cluster's token: keep a copy
+of that elsewhere. An interrupted backup is continued by the next one.
+If a backup lacks records, the first line begins with INCOMPLETE, and the exit code is 10. Only
+'create' needs a cluster. Exit code 7 means damage.
+With the setting backup.to, logd makes a backup every day by itself. 'logd restore' brings it back.
+
+The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
+and those of --cluster-key. With --key-file, or the setting backup.key_file, a backup is also
+encrypted. Without that key it cannot be restored.
+
+S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL unless it is Amazon's:
+in the environment, or as lines NAME=VALUE in /etc/lignum/backup.env.
+
+Examples:
+  logctl backup create /mnt/backup/lignum    # now, before an upgrade
+  logctl backup ls s3://backups/lignum
+  logctl backup verify s3://backups/lignum   # on any machine
+  (umask 077; logctl backup key > backup.key))";
+
+// The URL of each is where the backups are.
+struct BackupCreateOptions {
+  std::string url;
+  // The file of backup keys. Empty: the backup is not encrypted.
+  std::string key_file{};
+  // Bytes of records per second; 0: no limit. Empty: the default.
+  std::optional<std::uint64_t> rate;
+  // Older backups are deleted afterwards. Empty: none.
+  std::optional<std::chrono::milliseconds> keep;
+  ListFormat format = ListFormat::kTable;
+};
+
+// The keys for reading backups, in addition to the cluster key of the login or token.
+struct BackupReadKeys {
+  // Public keys of trusted clusters.
+  std::vector<std::string> clusters;
+  // The file of backup keys; may be empty.
+  std::string key_file;
+};
+
+struct BackupListOptions {
+  std::string url;
+  BackupReadKeys keys{};
+  ListFormat format = ListFormat::kTable;
+};
+
+struct BackupVerifyOptions {
+  std::string url;
+  BackupReadKeys keys{};
+  ListFormat format = ListFormat::kTable;
+};
+
+struct BackupRemoveOptions {
+  std::string url;
+  std::string cluster;
+  bool yes = false;
+};
 
 namespace json = boost::json;
 
@@ -280,8 +344,7 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupCheck& 
                             found.backups, human_bytes(found.bytes)));
 }
 
-}  // namespace
-
+// kUnhealthy if the backup lacks records. Connects by itself, with `global.access`.
 Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& global,
                                    const BackupCreateOptions& options,
                                    const std::atomic<bool>& interrupted) {
@@ -318,6 +381,9 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   return ExitCode::kOk;
 }
 
+// `ls` and `verify` need no cluster. kNotFound if there is no backup; kLocal if one is damaged, and
+// for `verify` also if one cannot be authenticated or decrypted. They trust the cluster keys of the
+// login or token in `global.access`.
 Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
                                  const BackupListOptions& options,
                                  const std::atomic<bool>& interrupted) {
@@ -408,5 +474,110 @@ Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions
                               removed.backups == 1 ? "" : "s", human_bytes(removed.bytes)));
   return ExitCode::kOk;
 }
+
+// Returns an action that loads the credentials, but does not connect, before it calls `run`.
+template <class Options>
+Action with_access(Outcome (*run)(Terminal&, const GlobalOptions&, const Options&,
+                                  const std::atomic<bool>&),
+                   Options options) {
+  return [run, options = std::move(options)](Runtime& runtime) -> Outcome {
+    TRY(load_access(runtime));
+    return run(runtime.terminal, runtime.global, options, runtime.interrupted);
+  };
+}
+
+// Holds the arguments of one command line between declare() and prepare().
+struct BackupArguments {
+  std::string url;
+  std::string output = "table";
+  std::optional<std::string> rate;
+  std::optional<std::string> keep;
+  BackupReadKeys keys;
+  std::string cluster;
+  bool yes = false;
+
+  // Adds the verb to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the action after `app` has parsed `backup`.
+  [[nodiscard]] Result<Action> prepare(const CLI::App& backup) const;
+};
+
+void BackupArguments::declare(CLI::App& app) {
+  CLI::App* backup =
+      app.add_subcommand("backup", "Make, list, check and delete backups of the cluster");
+  backup->require_subcommand(1);
+  backup->footer(kBackupHelp);
+  const auto add_verb = [&](const char* name, const char* help) {
+    CLI::App* verb = backup->add_subcommand(name, help);
+    verb->add_option("URL", url,
+                     "Where the backups are: a directory that exists, or s3://BUCKET/PATH")
+        ->required();
+    return verb;
+  };
+  CLI::App* create = add_verb("create", "Copy what is new since the last backup");
+  create->add_option("--rate", rate, "Read at most so much in a second, or 'unlimited' [20MiB/s]");
+  create->add_option("--keep", keep,
+                     "Then delete the backups that are older than this, such as 30d");
+  for (CLI::App* verb :
+       {create, add_verb("ls", "List the backups: when, how large, complete or not"),
+        add_verb("verify", "Read every backup and check that it can be restored")}) {
+    verb->add_option("-o,--output", output, "table or json [table]");
+    verb->add_option("--key-file", keys.key_file, "File with backup keys; the first one encrypts")
+        // An unset shell variable must not turn encryption off.
+        ->check([](const std::string& path) { return path.empty() ? "it is empty" : ""; });
+    if (verb == create) continue;
+    verb->add_option("--cluster-key", keys.clusters,
+                     "Also trust backups that this public key signed; may be repeated")
+        ->allow_extra_args(false);
+  }
+  backup->add_subcommand("key", "Print a new key for encrypting backups");
+  CLI::App* remove = add_verb("rm", "Delete all backups of one cluster");
+  remove->add_option("CLUSTER", cluster, "Its id, as 'logctl backup ls' shows it")->required();
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+}
+
+Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
+  TRY_ASSIGN(format, parse_list_format(output));
+  const std::string& name = backup.get_subcommands().front()->get_name();
+  if (name == "ls")
+    return with_access(run_backup_list,
+                       BackupListOptions{.url = url, .keys = keys, .format = format});
+  if (name == "verify")
+    return with_access(run_backup_verify,
+                       BackupVerifyOptions{.url = url, .keys = keys, .format = format});
+  if (name == "key") {
+    return [](Runtime& runtime) -> Outcome { return run_backup_key(runtime.terminal); };
+  }
+  if (name == "rm") {
+    const BackupRemoveOptions options{.url = url, .cluster = cluster, .yes = yes};
+    return [options](Runtime& runtime) {
+      return run_backup_remove(runtime.terminal, options, runtime.interrupted);
+    };
+  }
+  TRY_ASSIGN(bytes, rate_flag("--rate", rate));
+  BackupCreateOptions options{
+      .url = url, .key_file = keys.key_file, .rate = bytes, .keep = {}, .format = format};
+  if (keep) {
+    TRY_ASSIGN(duration, flag_value("--keep", parse_wait(*keep)));
+    options.keep = duration;
+  }
+  return with_access(run_backup_create, options);
+}
+
+class BackupCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { arguments_.declare(app); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    return arguments_.prepare(parsed);
+  }
+
+ private:
+  BackupArguments arguments_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_backup_command() { return std::make_unique<BackupCommand>(); }
 
 }  // namespace lignum::cli

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,6 +17,10 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "storage/format/compression.h"
+
+namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+class App;
+}
 
 namespace lignum::cli {
 
@@ -59,6 +64,41 @@ struct BenchReadOptions {
   std::string stream;
   std::size_t repeat = 5;
   ListFormat format = ListFormat::kTable;
+};
+
+// The flags of a BenchMatrix as text.
+struct MatrixWords {
+  std::string sizes = "100";
+  std::string in_flight = "64";
+  std::string groups = "1";
+  // How the verb calls them: --groups or --files.
+  const char* groups_flag = "--groups";
+  std::string duration = "3s";
+  std::string warmup = "300ms";
+  std::string repeat = "5";
+  std::optional<std::string> rate;
+  std::string compression = "none";
+  std::string output = "table";
+};
+
+// The flags of `logctl bench` as text, and their conversion to options.
+struct BenchArguments {
+  MatrixWords append_matrix;
+  BenchAppendOptions append;
+  bool no_limit = false;
+  MatrixWords limit_matrix;
+  BenchLimitOptions limit{.directory = "."};
+  std::string replicas = "1";
+  BenchReadOptions read;
+  std::string read_repeat = "5";
+  std::string read_output = "table";
+
+  // Adds the commands to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // kInvalidArgument names the invalid flag.
+  [[nodiscard]] Result<BenchAppendOptions> append_options() const;
+  [[nodiscard]] Result<BenchLimitOptions> limit_options() const;
+  [[nodiscard]] Result<BenchReadOptions> read_options() const;
 };
 
 // kInvalidArgument if a workload cannot be measured: a record is too small or too large, a window

@@ -1,35 +1,72 @@
-// `logctl cluster status` and `cluster watch`: the state of a cluster, and a line for each change.
+// `logctl cluster`: shows and watches the state of all nodes, and prints the cluster keys.
 
 #include "cli/commands/cluster.h"
 
 #include <fmt/format.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <chrono>
+#include <cstdint>
 #include <expected>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/cluster_access.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/cluster/cluster_view.h"
 #include "net/reading/pause.h"
 #include "net/text/quantity_text.h"
+#include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
 namespace lignum::cli {
 
 namespace {
+
+constexpr const char* kClusterHelp = R"(
+Asks every node for its state. BEHIND counts the entries that a node lacks of what is committed.
+Exit code 10 means that a node does not answer or a group has no leader.
+
+To join, a node on another machine needs a copy of the file 'token' from the data directory of a
+node: 'logd --join HOST:PORT --token-file token'.
+
+Examples:
+  logctl cluster status
+  logctl cluster watch                  # a line for each change
+  logctl cluster status -o json | jq .can_lose
+  sudo logctl --token-file /var/lib/lignum/token cluster certificate > ca.pem)";
+
+struct ClusterStatusOptions {
+  ListFormat format = ListFormat::kTable;
+  // Show it again and again until interrupted.
+  bool watch = false;
+};
+
+struct ClusterWatchOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+// What follows from the cluster's token.
+enum class ClusterKey : std::uint8_t { kCertificate, kPublicKey };
+
+struct ClusterKeyOptions {
+  ClusterKey what = ClusterKey::kCertificate;
+};
 
 // Waits for changes in a cluster.
 //
@@ -263,8 +300,6 @@ ExitCode show_status(const Session& session, const std::vector<ClusterMember>& m
   return all_led && all_up && all_valid && spare >= 0 ? ExitCode::kOk : ExitCode::kUnhealthy;
 }
 
-}  // namespace
-
 Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options) {
   TRY_ASSIGN(members, session.client.members());
   if (!options.watch) return show_status(session, members, options.format);
@@ -281,8 +316,6 @@ Outcome run_cluster_status(Session& session, const ClusterStatusOptions& options
   }
   return ExitCode::kInterrupted;
 }
-
-namespace {
 
 // `logctl cluster watch`: a line for each change in the cluster.
 
@@ -306,8 +339,6 @@ void print(const Session& session, const ClusterChange& change, ListFormat forma
   terminal.data(json::serialize(out) + "\n");
 }
 
-}  // namespace
-
 Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) {
   TRY_ASSIGN(members, session.client.members());
   TRY_ASSIGN(streams, session.client.list_streams());
@@ -329,5 +360,70 @@ Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) 
   }
   return ExitCode::kInterrupted;
 }
+
+// Needs --token-file: every holder of the token computes the same keys, without a node.
+Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessWords& words,
+                                 const ClusterKeyOptions& options) {
+  if (!words.token_file) {
+    return fail(Errc::kInvalidArgument,
+                "add --token-file: this follows from the file 'token' in the data directory of a "
+                "node, such as /var/lib/lignum/token");
+  }
+  AccessWords token;
+  token.token_file = words.token_file;
+  TRY_ASSIGN(access, choose_access(token, std::nullopt));
+  TRY_ASSIGN(keys, flag_value("--token-file", net::ClusterKeys::derive(access.token)));
+  terminal.data(options.what == ClusterKey::kCertificate ? keys->authority()
+                                                         : keys->public_key() + "\n");
+  return ExitCode::kOk;
+}
+
+Action print_cluster_key(ClusterKey what) {
+  return [what](Runtime& runtime) {
+    return run_cluster_key(runtime.terminal, runtime.global.words, {.what = what});
+  };
+}
+
+class ClusterCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* cluster = app.add_subcommand("cluster", "The nodes of the cluster");
+    cluster->require_subcommand(1);
+    cluster->footer(kClusterHelp);
+    CLI::App* status = cluster->add_subcommand(
+        "status", "Who is there, who leads, and how many nodes may be lost");
+    status->add_flag("-w,--watch", watch_, "Show it every second until Ctrl-C");
+    status->add_option("-o,--output", output_, "table or json [table]");
+    cluster->add_subcommand("watch", "A line for each change, until Ctrl-C")
+        ->add_option("-o,--output", output_, "table or json [table]");
+    // It once printed the token; hidden.
+    cluster->add_subcommand("token")->group("");
+    cluster->add_subcommand("certificate", "The certificate that curl needs: --cacert ca.pem");
+    cluster->add_subcommand("key", "The public key of the cluster, which ends login lines");
+  }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    TRY_ASSIGN(format, parse_list_format(output_));
+    const std::string& name = parsed.get_subcommands().front()->get_name();
+    if (name == "watch")
+      return with_client(run_cluster_watch, ClusterWatchOptions{.format = format});
+    if (name == "token") {
+      return fail(Errc::kInvalidArgument,
+                  "nodes do not tell the cluster's token: copy the file 'token' from the data "
+                  "directory of a node, such as /var/lib/lignum/token");
+    }
+    if (name == "certificate") return print_cluster_key(ClusterKey::kCertificate);
+    if (name == "key") return print_cluster_key(ClusterKey::kPublicKey);
+    return with_client(run_cluster_status, ClusterStatusOptions{.format = format, .watch = watch_});
+  }
+
+ private:
+  std::string output_ = "table";
+  bool watch_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_cluster_command() { return std::make_unique<ClusterCommand>(); }
 
 }  // namespace lignum::cli

@@ -1,6 +1,6 @@
 #pragma once
 
-// What `logctl cluster watch` reports. The verbs themselves are declared in verbs.h.
+// What `logctl cluster watch` reports. The command itself is in cluster.cc.
 
 #include <map>
 #include <optional>

@@ -19,10 +19,9 @@
 #include <utility>
 #include <vector>
 
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/cluster/cluster_view.h"
 #include "net/reading/pause.h"

@@ -11,6 +11,8 @@
 #include <string>
 #include <vector>
 
+#include "cli/config/session.h"
+#include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -89,5 +91,12 @@ struct ReplicaCheckOptions {
 // Asks every node about every shard, again and again until all replicas have been compared or the
 // patience ends. Blocks.
 [[nodiscard]] ReplicaCheck check_replicas(const ReplicaCheckOptions& options);
+
+// verify --cluster.
+struct ClusterVerifyOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+[[nodiscard]] Outcome run_cluster_verify(Session& session, const ClusterVerifyOptions& options);
 
 }  // namespace lignum::cli

@@ -1,11 +1,11 @@
-// `logctl consumers ...`: list, describe, move and delete the consumer groups of Kafka clients.
-//
-// Clients choose the names of consumer groups and members, so these may contain any bytes.
+// `logctl consumers`: lists, describes, repositions and deletes Kafka consumer groups.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
+#include <array>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -21,12 +22,15 @@
 #include <utility>
 #include <vector>
 
-#include "cli/output/exit_code.h"
-#include "cli/options.h"
-#include "cli/output/terminal.h"
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/commands/read.h"
+#include "cli/config/session.h"
 #include "cli/config/text_file.h"
-#include "cli/verbs.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
 #include "net/client/client.h"
+#include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -36,10 +40,63 @@ namespace lignum::cli {
 
 namespace {
 
+constexpr const char* kConsumersHelp = R"(
+Kafka clients with the same group.id are a consumer group. They share the shards of their streams,
+and commit how far they have read.
+LAG counts the records after the committed offsets; LAG TIME is the age of the oldest one.
+'-' means that nothing was committed, '+' that some shards with records have no commit, and '?' that
+a shard cannot be asked (exit code 5, or 4 without a right on its stream).
+
+Examples:
+  logctl consumers ls
+  logctl consumers describe billing
+  logctl consumers seek billing orders --since 2h   # reads the last two hours again
+  logctl consumers delete billing)";
+
+constexpr const char* kConsumersSeekHelp = R"(
+Sets the committed offsets, and prints the old and new ones. Stop all members first. A consumer
+group that does not exist is created. Times are append times, written as for 'logctl tail'.
+
+Examples:
+  logctl consumers seek billing orders --from start
+  logctl consumers seek billing orders --from end            # skips all records
+  logctl consumers seek billing orders --since 'yesterday 18:00' --dry-run
+  logctl consumers seek billing orders/2 --from 1042         # an offset in shard 2)";
+
+constexpr const char* kConsumersDeleteHelp = R"(
+Deletes the committed offsets for good; the records stay. Stop all members first. Asks for the name.
+If standard input is not a terminal, --yes is needed.
+
+Example:
+  logctl consumers delete billing --yes)";
+
+struct ConsumersListOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+struct ConsumersDescribeOptions {
+  std::string name;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct ConsumersSeekOptions {
+  ConsumerSeek seek;
+  // Used if there is no cursor file.
+  TailStart to;
+  std::optional<std::string> cursor_file;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct ConsumersDeleteOptions {
+  std::string name;
+  bool yes = false;
+  bool dry_run = false;
+};
+
 namespace json = boost::json;
 using Shard = ConsumerGroup::Shard;
 
-std::string counted(std::size_t count, const char* noun) {
+std::string plural(std::size_t count, const char* noun) {
   return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
 }
 
@@ -170,7 +227,7 @@ ExitCode report_unknown_lags(Terminal& terminal, std::span<const ConsumerGroup> 
 
 std::string headline(const ConsumerGroup& group, Zone zone) {
   std::string text = fmt::format("{}: {}, {}", visible(group.name), group.state,
-                                 counted(group.members.size(), "member"));
+                                 plural(group.members.size(), "member"));
   if (!group.members.empty() && !group.protocol.empty()) {
     text += ", assigned by " + visible(group.protocol);
   }
@@ -205,7 +262,7 @@ void report_offsets_outside(Terminal& terminal, const ConsumerGroup& group) {
     if (*shard.committed < shard.start) {
       terminal.status(fmt::format("{}/{}: {} expired or got trimmed before being read",
                                   shard.stream, shard.number.value(),
-                                  counted(shard.start - *shard.committed, "record")));
+                                  plural(shard.start - *shard.committed, "record")));
     } else if (*shard.committed > shard.next) {
       terminal.status(fmt::format("{}/{}: the committed offset is above the end of the shard",
                                   shard.stream, shard.number.value()));
@@ -225,7 +282,7 @@ Result<void> check_no_members(const ConsumerGroup& group) {
   return fail(Errc::kInvalidArgument,
               fmt::format("consumer group '{}' has {}; stop its consumers first. One that was "
                           "killed remains a member until its session.timeout.ms has passed",
-                          group.name, counted(group.members.size(), "member")));
+                          group.name, plural(group.members.size(), "member")));
 }
 
 Result<TailStart> seek_target(const ConsumersSeekOptions& options) {
@@ -256,8 +313,6 @@ void print_moves(Terminal& terminal, const ConsumersSeekOptions& options,
   }
   if (options.format == ListFormat::kTable) terminal.data(table.text());
 }
-
-}  // namespace
 
 Outcome run_consumers_list(Session& session, const ConsumersListOptions& options) {
   TRY_ASSIGN(list, session.client.list_consumers({}));
@@ -329,7 +384,7 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
       group.shards, [](const Shard& shard) { return shard.committed.has_value(); });
   const std::string what =
       fmt::format("Deleting consumer group '{}' deletes its offsets in {} for good", name,
-                  counted(static_cast<std::size_t>(committed), "shard"));
+                  plural(static_cast<std::size_t>(committed), "shard"));
   if (options.dry_run) {
     session.terminal.status(what + " (not done: --dry-run)");
     return ExitCode::kOk;
@@ -343,5 +398,112 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
   session.terminal.status(fmt::format("consumer group '{}' is deleted", name));
   return ExitCode::kOk;
 }
+
+// Holds the arguments of one command line between declare() and prepare().
+struct ConsumerArguments {
+  std::string name;
+  std::string stream;  // or STREAM/SHARD
+  std::optional<std::string> shard;
+  // The positions of `logctl tail`.
+  std::optional<std::string> from, since, lines, cursor_file;
+  std::string output = "table";
+  bool yes = false;
+  bool dry_run = false;
+
+  // Adds the verb to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the action after `app` has parsed `consumers`. Relative times count from `now`.
+  [[nodiscard]] Result<Action> prepare(const CLI::App& consumers, TimeUs now) const;
+};
+
+Result<Action> prepare_seek(const ConsumerArguments& words, ListFormat format, TimeUs now) {
+  const std::array positions = {words.from.has_value(), words.since.has_value(),
+                                words.lines.has_value(), words.cursor_file.has_value()};
+  if (std::ranges::count(positions, true) != 1) {
+    return fail(Errc::kInvalidArgument,
+                "seek needs one position: --from (start, end, a time or an offset), --since, -n "
+                "or --cursor-file");
+  }
+  if (words.shard && words.stream.contains('/')) {
+    return fail(Errc::kInvalidArgument, "--shard and STREAM/SHARD both name a shard; use only one");
+  }
+  const std::string place = words.shard ? words.stream + "/" + *words.shard : words.stream;
+  TRY_ASSIGN(name, parse_shard_name(place));
+  // An offset cannot leave out single records, so times are append times.
+  ReadArguments tail;
+  tail.words = {place};
+  tail.is_tail = true;
+  tail.by = "append";
+  tail.from = words.from;
+  tail.since = words.since;
+  tail.lines = words.lines;
+  TRY_ASSIGN(read, resolve(std::move(tail), now));
+  return with_client(run_consumers_seek, ConsumersSeekOptions{.seek = {.name = words.name,
+                                                                       .stream = name.stream,
+                                                                       .shard = name.shard,
+                                                                       .dry_run = words.dry_run},
+                                                              .to = read.start,
+                                                              .cursor_file = words.cursor_file,
+                                                              .format = format});
+}
+
+void ConsumerArguments::declare(CLI::App& app) {
+  CLI::App* consumers =
+      app.add_subcommand("consumers", "List, describe, move, delete Kafka consumer groups");
+  consumers->require_subcommand(1);
+  consumers->footer(kConsumersHelp);
+  CLI::App* list = consumers->add_subcommand("ls", "List the consumer groups and their lag");
+  CLI::App* describe =
+      consumers->add_subcommand("describe", "Show the members, and offset and lag of each shard");
+  CLI::App* seek = consumers->add_subcommand("seek", "Set where a consumer group continues");
+  CLI::App* remove = consumers->add_subcommand("delete", "Delete a consumer group and its offsets");
+  for (CLI::App* verb : {describe, seek, remove}) {
+    verb->add_option("NAME", name, "The consumer group: the group.id of its clients")->required();
+  }
+  seek->add_option("STREAM", stream, "The stream, or STREAM/SHARD")->required();
+  seek->add_option("--from", from, "Continue at start, end, a time, or an offset (STREAM/SHARD)");
+  seek->add_option("-S,--since", since, "Continue with the records appended from this time on");
+  seek->add_option("-n,--lines", lines, "Continue with the last N records of each shard");
+  seek->add_option("--cursor-file", cursor_file, "Continue after the cursor in this file");
+  seek->add_option("--shard", shard, "Only this shard; the same as STREAM/SHARD");
+  seek->add_flag("--dry-run", dry_run, "Only show the old and new offsets");
+  seek->footer(kConsumersSeekHelp);
+  for (CLI::App* verb : {list, describe, seek}) {
+    verb->add_option("-o,--output", output, "table or json [table]");
+  }
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+  remove->add_flag("--dry-run", dry_run, "Only show what would be deleted");
+  remove->footer(kConsumersDeleteHelp);
+}
+
+Result<Action> ConsumerArguments::prepare(const CLI::App& consumers, TimeUs now) const {
+  TRY_ASSIGN(format, parse_list_format(output));
+  const std::string& action = consumers.get_subcommands().front()->get_name();
+  if (action == "ls")
+    return with_client(run_consumers_list, ConsumersListOptions{.format = format});
+  if (name.empty()) return fail(Errc::kInvalidArgument, "NAME must not be empty");
+  if (action == "seek") return prepare_seek(*this, format, now);
+  if (action == "delete")
+    return with_client(run_consumers_delete,
+                       ConsumersDeleteOptions{.name = name, .yes = yes, .dry_run = dry_run});
+  return with_client(run_consumers_describe,
+                     ConsumersDescribeOptions{.name = name, .format = format});
+}
+
+class ConsumersCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { arguments_.declare(app); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+    return arguments_.prepare(parsed, now);
+  }
+
+ private:
+  ConsumerArguments arguments_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_consumers_command() { return std::make_unique<ConsumersCommand>(); }
 
 }  // namespace lignum::cli

@@ -1,35 +1,55 @@
-#include "cli/commands/login.h"
+// `logctl login`, `logout` and `whoami`: store, remove and show the credentials of a context.
 
 #include <fmt/format.h>
 #include <termios.h>
 #include <unistd.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
 #include <cstddef>
 #include <expected>
 #include <ios>
 #include <iostream>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "cli/admin_arguments.h"
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/commands/users.h"
 #include "cli/config/cluster_access.h"
 #include "cli/config/contexts.h"
+#include "cli/config/global_flags.h"
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/config/flag_value.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/client/client_access.h"
-#include "net/tls/cluster_keys.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 
 namespace lignum::cli {
 
 namespace {
+
+constexpr const char* kLoginHelp = R"(
+Asks for the login line, tries it, stores it in the configuration file, and makes the context the
+current one. If standard input is not a terminal, the line is read from there.
+
+Examples:
+  logctl login
+  logctl login prod < ada.login
+  logctl logout prod)";
+
+struct LoginOptions {
+  std::string context;  // empty: the current one
+};
+
+struct LogoutOptions {
+  std::string context;  // empty: the current one
+};
 
 // A login line is much shorter.
 constexpr std::streamsize kTextBytesMax = 64 << 10;
@@ -162,8 +182,7 @@ void warn_of_variables(Terminal& terminal, const AccessWords& words, const std::
   }
 }
 
-}  // namespace
-
+// Connects to the cluster to try the login. Stores nothing if that fails.
 Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
                            const std::optional<std::string>& config, const LoginOptions& options) {
   const AccessWords& words = global.words;
@@ -192,6 +211,7 @@ Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
   return ExitCode::kOk;
 }
 
+// Keeps the addresses of the context.
 Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
                             const std::optional<std::string>& config,
                             const LogoutOptions& options) {
@@ -209,23 +229,7 @@ Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
   return ExitCode::kOk;
 }
 
-Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessWords& words,
-                                 const ClusterKeyOptions& options) {
-  if (!words.token_file) {
-    return fail(Errc::kInvalidArgument,
-                "add --token-file: this follows from the file 'token' in the data directory of a "
-                "node, such as /var/lib/lignum/token");
-  }
-  AccessWords token;
-  token.token_file = words.token_file;
-  TRY_ASSIGN(access, choose_access(token, std::nullopt));
-  TRY_ASSIGN(keys, flag_value("--token-file", net::ClusterKeys::derive(access.token)));
-  terminal.data(options.what == ClusterKey::kCertificate ? keys->authority()
-                                                         : keys->public_key() + "\n");
-  return ExitCode::kOk;
-}
-
-Outcome run_whoami(Session& session, const WhoamiOptions& /*options*/) {
+Outcome run_whoami(Session& session) {
   const ClusterAccess& access = session.global.access;
   if (!access.identifies()) {
     return fail(Errc::kNotFound,
@@ -238,5 +242,38 @@ Outcome run_whoami(Session& session, const WhoamiOptions& /*options*/) {
   session.terminal.data(fmt::format("{}{}; {}\n", name, welcome.text(), access.source));
   return ExitCode::kOk;
 }
+
+class LoginCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* login = app.add_subcommand("login", "Log in with the line that 'users add' printed");
+    login->add_option("CONTEXT", context_, "A name for the cluster [the current context]");
+    login->footer(kLoginHelp);
+    CLI::App* logout = app.add_subcommand("logout", "Remove a login from this machine");
+    logout->add_option("CONTEXT", context_, "The context [the current one]");
+    app.add_subcommand("whoami", "Show who you are for the cluster");
+  }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    if (parsed.get_name() == "whoami") {
+      return [](Runtime& runtime) { return run_with_client(runtime, run_whoami); };
+    }
+    if (parsed.get_name() == "logout") {
+      return [options = LogoutOptions{.context = context_}](Runtime& runtime) {
+        return run_logout(runtime.terminal, runtime.global, runtime.config_file, options);
+      };
+    }
+    return [options = LoginOptions{.context = context_}](Runtime& runtime) {
+      return run_login(runtime.terminal, runtime.global, runtime.config_file, options);
+    };
+  }
+
+ private:
+  std::string context_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_login_command() { return std::make_unique<LoginCommand>(); }
 
 }  // namespace lignum::cli

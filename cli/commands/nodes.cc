@@ -1,29 +1,30 @@
-// The verbs for nodes and groups: `logctl stat`, `node ...` and `groups add`.
+// `logctl node` drains or removes a node, or changes its log level. `logctl groups` adds data
+// groups.
 
 #include <fmt/format.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
-#include <boost/json/array.hpp>
-#include <boost/json/object.hpp>
-#include <boost/json/serialize.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <limits>
+#include <memory>
 #include <optional>
-#include <ranges>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
-#include "net/client/client.h"
 #include "net/cluster/cluster_view.h"
 #include "net/reading/pause.h"
-#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -31,161 +32,36 @@ namespace lignum::cli {
 
 namespace {
 
-namespace json = boost::json;
+constexpr const char* kNodeHelp = R"(
+Examples:
+  logctl node log-level debug           # until the node restarts
+  logctl node drain 2 --dry-run         # what would move
+  logctl node drain 2                   # waits until node 2 is empty; of two nodes, one remains
+  logctl node remove 2                  # node 2 is stopped, or lost for ever)";
 
-json::array json_nodes(const std::vector<NodeId>& nodes) {
-  json::array out;
-  for (const NodeId node : nodes) out.emplace_back(node.value());
-  return out;
-}
+constexpr const char* kGroupsHelp = R"(
+A group is replicated on three nodes. With more nodes than that, more groups spread the load better:
+two or three for each node are enough. Busy shards move there by themselves: see 'logctl balance'.
 
-json::object json_group(const NodeGroupStat& group) {
-  json::object out;
-  out["group"] = group.group.value();
-  out["role"] = group.role;
-  out["term"] = group.term.value();
-  out["commit"] = group.commit.value();
-  out["applied"] = group.applied.value();
-  out["durable"] = group.durable.value();
-  out["log_first"] = group.first.value();
-  out["log_last"] = group.last.value();
-  out["log_bytes"] = group.log_bytes;
-  out["live_bytes"] = group.live_bytes;
-  out["disk_bytes"] = group.disk_bytes;
-  out["finder_bytes"] = group.finder_bytes;
-  out["segments"] = group.segments;
-  out["waiting_segments"] = group.waiting_segments;
-  out["shards"] = group.shards;
-  out["voters"] = json_nodes(group.voters);
-  out["learners"] = json_nodes(group.learners);
-  if (!group.damage.empty()) out["damage"] = group.damage;
-  if (!group.trouble.empty()) out["trouble"] = group.trouble;
-  return out;
-}
+Examples:
+  logctl groups add 8)";
 
-std::string state_of(const NodeGroupStat& group) {
-  if (!group.damage.empty()) return group.damage;
-  return group.trouble.empty() ? "ok" : group.trouble;
-}
+struct LogLevelOptions {
+  std::string level;
+};
 
-// "logs: 1.2 GiB on disk, 210.0 MiB of it finders; packing saves 8.3 GiB of 9.3 GiB"
-std::string disk_line(const NodeStat& stat) {
-  NodeGroupStat all;
-  for (const NodeGroupStat& group : stat.groups) {
-    all.log_bytes += group.log_bytes;
-    all.disk_bytes += group.disk_bytes;
-    all.finder_bytes += group.finder_bytes;
-    all.waiting_segments += group.waiting_segments;
-  }
-  std::string line = fmt::format("logs: {} on disk", human_bytes(all.disk_bytes));
-  if (all.finder_bytes > 0)
-    line += fmt::format(", {} of it finders", human_bytes(all.finder_bytes));
-  const std::uint64_t saved = all.log_bytes + all.finder_bytes - all.disk_bytes;
-  if (saved > 0) {
-    line += fmt::format("; packing saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
-  }
-  if (all.waiting_segments > 0) {
-    line += fmt::format("; {} segment{} for a free core", all.waiting_segments,
-                        all.waiting_segments == 1 ? " waits" : "s wait");
-  }
-  return line;
-}
+enum class NodeChange : std::uint8_t { kDrain, kUndrain, kRemove };
 
-json::object json_pool(const NodePoolStat& pool) {
-  json::array largest;
-  for (const NodePoolStat::Account& account : pool.largest) {
-    json::object entry{{"account", nullptr}, {"use", account.use}, {"used", account.used}};
-    if (!account.name.empty()) entry["account"] = account.name;
-    largest.push_back(std::move(entry));
-  }
-  return {{"pool", pool.name},
-          {"size", pool.size},
-          {"used", pool.used},
-          {"waiting", pool.waiting},
-          {"waits", pool.waits},
-          {"refusals", pool.refusals},
-          {"largest", std::move(largest)}};
-}
+struct NodeChangeOptions {
+  NodeChange change = NodeChange::kDrain;
+  std::uint32_t node = 0;
+  // Only print what would move.
+  bool dry_run = false;
+};
 
-std::string pool_table(const NodeStat& stat) {
-  constexpr std::size_t kAccountsMax = 3;
-  Table table({"POOL", "SIZE", "USED", "WAITING", "WAITS", "REFUSALS", "LARGEST ACCOUNTS"});
-  for (const NodePoolStat& pool : stat.pools) {
-    const auto amount = [&pool](std::uint64_t units) {
-      return pool.in_bytes ? human_bytes(units) : std::to_string(units);
-    };
-    std::string largest;
-    for (const NodePoolStat::Account& account : pool.largest | std::views::take(kAccountsMax)) {
-      largest += fmt::format("{}{} ({}) {}", largest.empty() ? "" : ", ",
-                             account.name.empty() ? "hidden" : account.name, account.use,
-                             amount(account.used));
-    }
-    table.add({pool.name, amount(pool.size), amount(pool.used), std::to_string(pool.waiting),
-               std::to_string(pool.waits), std::to_string(pool.refusals),
-               largest.empty() ? "-" : largest});
-  }
-  return table.text();
-}
-
-json::object json_stat(const NodeStat& stat) {
-  json::object out;
-  out["cluster"] = stat.cluster_id;
-  out["node"] = stat.node.value();
-  out["version"] = stat.version;
-  out["uptime_ms"] = stat.uptime.count();
-  out["data_directory"] = stat.data_directory;
-  out["disk_free_bytes"] = stat.disk_free_bytes;
-  out["disk_full"] = stat.disk_full;
-  out["resident_bytes"] = stat.resident_bytes;
-  out["cpu_us"] = stat.cpu.count();
-  out["connections"] = stat.connections;
-  out["appended_records"] = stat.appended_records;
-  out["appended_bytes"] = stat.appended_bytes;
-  json::array pools;
-  for (const NodePoolStat& pool : stat.pools) pools.push_back(json_pool(pool));
-  out["pools"] = std::move(pools);
-  json::array groups;
-  for (const NodeGroupStat& group : stat.groups) groups.push_back(json_group(group));
-  out["groups"] = std::move(groups);
-  return out;
-}
-
-}  // namespace
-
-Outcome run_stat(Session& session, const StatOptions& options) {
-  TRY_ASSIGN(stat, session.client.stat());
-  bool healthy = !stat.disk_full;
-  for (const NodeGroupStat& group : stat.groups) healthy = healthy && state_of(group) == "ok";
-  const ExitCode code = healthy ? ExitCode::kOk : ExitCode::kUnhealthy;
-  if (options.format == ListFormat::kJson) {
-    session.terminal.data(json::serialize(json_stat(stat)) + "\n");
-    return code;
-  }
-  std::string out = fmt::format(
-      "node {} of cluster {}, logd {}, up {}\n"
-      "data {}, {} free{}\n"
-      "{}\n"
-      "memory {}, CPU {:.1f} s, {} connection{}\n"
-      "since start: {} records, {} appended\n\n",
-      stat.node.value(), stat.cluster_id, stat.version, human_duration(stat.uptime),
-      stat.data_directory, human_bytes(stat.disk_free_bytes),
-      stat.disk_full ? " - DISK FULL: appends are refused" : "", disk_line(stat),
-      human_bytes(stat.resident_bytes), std::chrono::duration<double>(stat.cpu).count(),
-      stat.connections, stat.connections == 1 ? "" : "s", stat.appended_records,
-      human_bytes(stat.appended_bytes));
-  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK", "UNPACKED",
-               "LIVE", "SHARDS", "STATE"});
-  for (const NodeGroupStat& group : stat.groups) {
-    table.add({std::to_string(group.group.value()), group.role, std::to_string(group.term.value()),
-               std::to_string(group.commit.value()), std::to_string(group.applied.value()),
-               fmt::format("{}-{}", group.first.value(), group.last.value()),
-               std::to_string(group.segments), human_bytes(group.disk_bytes),
-               human_bytes(group.log_bytes), human_bytes(group.live_bytes),
-               std::to_string(group.shards), state_of(group)});
-  }
-  session.terminal.data(out + pool_table(stat) + "\n" + table.text());
-  return code;
-}
+struct GroupsAddOptions {
+  std::uint32_t count = 0;
+};
 
 Outcome run_log_level(Session& session, const LogLevelOptions& options) {
   const auto previous = session.client.set_log_level(options.level);
@@ -197,12 +73,7 @@ Outcome run_log_level(Session& session, const LogLevelOptions& options) {
   return ExitCode::kOk;
 }
 
-namespace {
-
-// `logctl node drain`, `undrain` and `remove` change which nodes belong to the cluster and have
-// replicas; `logctl groups add` adds data groups.
-
-constexpr std::chrono::milliseconds kPause{500};
+constexpr std::chrono::milliseconds kNodePollInterval{500};
 // Longer than an election timeout, after which a node counts as silent.
 constexpr std::chrono::seconds kSilence{3};
 // A drain that makes no progress for this long says what it waits for.
@@ -224,7 +95,7 @@ Result<void> remove_when_silent(Session& session, NodeId node) {
     Result<void> removed = session.client.remove_node(node);
     const bool answers = !removed && removed.error().code() == Errc::kInvalidArgument;
     if (!answers || std::chrono::steady_clock::now() > end) return removed;
-    pause_for(kPause);
+    pause_for(kNodePollInterval);
   }
 }
 
@@ -261,7 +132,7 @@ Outcome wait_until_drained(Session& session, NodeId node) {
         if (told.insert(reason).second) session.terminal.status(reason);
       }
     }
-    pause_for(kPause);
+    pause_for(kNodePollInterval);
   }
   session.terminal.status(
       fmt::format("node {0} is not drained yet, and stays marked for it: 'logctl cluster status' "
@@ -279,8 +150,6 @@ bool all_started(const Session& session, const std::vector<ClusterMember>& membe
   });
   return static_cast<std::uint32_t>(led) >= data_groups;
 }
-
-}  // namespace
 
 Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
   const NodeId node(options.node);
@@ -326,7 +195,7 @@ Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
   while (!session.interrupted && std::chrono::steady_clock::now() < end) {
     TRY_ASSIGN(members, session.client.members());
     if (all_started(session, members, *groups)) break;
-    pause_for(kPause);
+    pause_for(kNodePollInterval);
   }
   session.terminal.status(
       fmt::format("the cluster has {} data groups now; new streams use all of them, and busy "
@@ -334,5 +203,63 @@ Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
                   *groups));
   return ExitCode::kOk;
 }
+
+class NodesCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* node = app.add_subcommand("node", "Drain or remove a node, or change its log level");
+    node->require_subcommand(1);
+    node->footer(kNodeHelp);
+    node->add_subcommand("log-level", "Change the log level of a node until it restarts")
+        ->add_option("LEVEL", log_level_.level, "trace, debug, info, warn or error")
+        ->required();
+    for (const auto& [name, help] :
+         {std::pair("drain", "Move the replicas of a node to other nodes"),
+          std::pair("undrain", "Let a node have replicas again"),
+          std::pair("remove", "Remove a stopped node from the cluster")}) {
+      CLI::App* change = node->add_subcommand(name, help);
+      change->add_option("NODE", node_, "Its number in 'logctl cluster status'")->required();
+      if (std::string_view(name) == "undrain") continue;
+      change->add_flag("--dry-run", dry_run_, "Only print which replicas would move");
+    }
+    CLI::App* groups = app.add_subcommand("groups", "Add data groups to the cluster");
+    groups->require_subcommand(1);
+    groups->footer(kGroupsHelp);
+    groups->add_subcommand("add", "Add data groups, which then take their share of the load")
+        ->add_option("COUNT", groups_, "How many")
+        ->required();
+  }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    if (parsed.get_name() == "groups") return prepare_groups();
+    const std::string& name = parsed.get_subcommands().front()->get_name();
+    if (name == "log-level") return with_client(run_log_level, log_level_);
+    constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+    TRY_ASSIGN(number, flag_value("NODE", parse_whole_number(node_, kMost)));
+    return with_client(run_node_change,
+                       NodeChangeOptions{.change = name == "drain"     ? NodeChange::kDrain
+                                                   : name == "undrain" ? NodeChange::kUndrain
+                                                                       : NodeChange::kRemove,
+                                         .node = static_cast<std::uint32_t>(number),
+                                         .dry_run = dry_run_});
+  }
+
+ private:
+  [[nodiscard]] Result<Action> prepare_groups() const {
+    constexpr std::uint32_t kMost = 1000;
+    TRY_ASSIGN(count, flag_value("COUNT", parse_whole_number(groups_, kMost)));
+    return with_client(run_groups_add,
+                       GroupsAddOptions{.count = static_cast<std::uint32_t>(count)});
+  }
+
+  LogLevelOptions log_level_;
+  std::string node_;
+  bool dry_run_ = false;
+  std::string groups_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_nodes_command() { return std::make_unique<NodesCommand>(); }
 
 }  // namespace lignum::cli

@@ -1,9 +1,16 @@
-// `logctl read`, `tail` and `count`.
+// `logctl read` and `logctl tail`: print the records of streams.
+
+#include "cli/commands/read.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <expected>
@@ -15,21 +22,22 @@
 #include <variant>
 #include <vector>
 
-#include "cli/output/exit_code.h"
-#include "cli/options.h"
-#include "cli/output/record_printer.h"
-#include "cli/output/terminal.h"
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
 #include "cli/config/text_file.h"
-#include "cli/verbs.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/record_printer.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
 #include "net/query/condition.h"
-#include "net/query/counting.h"
 #include "net/query/matching.h"
 #include "net/query/query.h"
+#include "net/query/scanner.h"
+#include "net/query/unicode.h"
 #include "net/reading/event_time_tail.h"
 #include "net/reading/pattern_tail.h"
-#include "net/reading/record_tally.h"
 #include "net/reading/reverse_tail.h"
 #include "net/reading/search_hint.h"
 #include "net/reading/stream_choice.h"
@@ -37,8 +45,431 @@
 #include "net/text/time_zone.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "storage/format/level.h"
 
 namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kReadHelp = R"(
+Reads up to the last record that exists now, and ends. Records of several shards are merged by
+append time; --order event-time sorts them by their own timestamps instead.
+
+Examples:
+  logctl read app                       # everything
+  logctl read app --from 1h --to 30m    # between one hour and half an hour ago
+  logctl read app/2 --from 100 -n 20    # 20 records of shard 2, from offset 100
+  logctl read app -r -n 20              # the newest 20, the newest first
+  logctl read '*' -S 1h --order event-time  # late records appear at the time of their event
+  logctl read app -g panic -C 3         # with 3 records before and after each match
+  logctl read app 'status>=500' -o json > app.ndjson
+
+--from and --to are times, or offsets with STREAM/SHARD. The record at --from is shown, the one at
+--to is not. --since and --until are always times.
+The exit code is 5 if nothing arrives for --timeout.)";
+
+constexpr const char* kTailHelp = R"(
+Examples:
+  logctl tail -f app                   # the last 10 records, then new ones
+  logctl tail -f -p warn 'app-*'       # warnings and above of several streams, merged by time
+  logctl tail -S 1h -g timeout app     # records of the last hour that match
+  logctl tail app host=web1 host=web2  # from either host
+  logctl tail app --query 'level:>=warn (timeout OR refused) -user.id:7'
+  logctl tail -f --fields '-service.*' app  # without these fields
+  logctl tail -f --cursor-file c app   # continues where it stopped
+
+Filters: FIELD=value, !=, >=, <=, > and <; or a query, as a word or with --query: words, "phrases",
+-word, AND, OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599 (docs/query.md).
+Words are looked for in the message and in all fields, msg:word only in the message.
+Levels: a name or syslog number and everything above it, or a range such as info..error.
+Times: 5m, '2 hours ago', 10:00, 'yesterday 18:00', 2026-11-23T10:00:00Z, '2026-11-23 10:00'.
+Each line begins with the time when it happened. If it was appended more than a second later, it
+ends with how much later.
+tail -f 'app-*' also follows streams that are created later.
+Exit codes: 7 if the cursor file is damaged or cannot be written, before any record is shown. 5 if
+nothing arrives for --timeout; with -f tail waits for ever.)";
+
+bool has_space(std::string_view text) {
+  while (!text.empty() && query::space_bytes(text) == 0) text.remove_prefix(1);
+  return !text.empty();
+}
+
+// host=disk is hot: everything after the operator is the value, although it has no quotes. Other
+// words are queries as they are.
+std::string match_text(const std::string& word) {
+  constexpr std::array<std::string_view, 10> kOperators = {
+      "==", "!=", "=~", "!~", ">=", "<=", "=", ">", "<", ""};
+  const std::size_t end = std::min(word.find_first_of("=!<>: \t\n\"'`()"), word.size());
+  const std::string_view name = std::string_view(word).substr(0, end);
+  const std::string_view rest = std::string_view(word).substr(end);
+  const std::string_view found = *std::ranges::find_if(
+      kOperators, [&](std::string_view candidate) { return rest.starts_with(candidate); });
+  const bool several = std::ranges::any_of(
+      std::array<std::string_view, 3>{" OR ", " AND ", " NOT "},
+      [&](std::string_view conjunction) { return rest.find(conjunction) != std::string::npos; });
+  const std::string_view value = rest.substr(found.size());
+  const bool needs_quotes =
+      value.empty() || has_space(value) || value.find_first_of("\"'`()") != std::string_view::npos;
+  // Such as level=error msg=boom: no level has a space in it.
+  const bool pasted = name == "level";
+  if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
+    return word;
+  }
+  std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
+  if (!query::Query::parse(word)) return literal;
+  // Text that was pasted from a logfmt line also has its meaning as a query: path="/a b", or
+  // status=503 ms=12. Side by side, two values of one field mean either.
+  const bool is_quoted = value.starts_with('"') && value.find('"', 1) == value.size() - 1;
+  if (is_quoted && (found == "=" || found == "!=")) return fmt::format("{} {}", literal, word);
+  const bool has_more_pairs = found == "=" && has_space(value) && value.contains('=');
+  return has_more_pairs ? fmt::format("({} OR ({}))", literal, word) : literal;
+}
+
+// Checks a query that was made of `written`. The place of an error is left out, because it is not
+// one in the text that the user knows.
+Result<void> check(const std::string& text, std::string_view written) {
+  const auto valid = query::Query::parse(text);
+  if (valid) return {};
+  const std::string& message = valid.error().message();
+  const std::size_t colon = message.find("'): ");
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}': {}", written,
+                          colon == std::string::npos ? message : message.substr(colon + 4)));
+}
+
+Result<std::string> pattern_text(std::string_view flag, const std::string& pattern) {
+  std::string text = "~" + query::quoted(pattern);
+  TRY(flag_value(flag, check(text, pattern)));
+  return text;
+}
+
+Result<std::string> level_text(std::string_view priority) {
+  TRY_ASSIGN(mask, flag_value("-p", parse_level_filter(priority)));
+  const auto lowest = static_cast<std::uint8_t>(std::countr_zero(mask));
+  const auto highest = static_cast<std::uint8_t>(std::bit_width(mask) - 1);
+  return fmt::format("level:{}..{}", level_name(Level{lowest}), level_name(Level{highest}));
+}
+
+}  // namespace
+
+void FilterWords::declare(CLI::App& verb) {
+  verb.add_option(
+      "--query", query,
+      "Only records that match, such as 'level:>=warn (timeout OR refused) -host:web1'");
+  verb.add_option("-p,--priority", priority, "This level and above, or a range: info..error");
+  verb.add_option("-g,--grep", grep,
+                  "Only records whose text matches this RE2 pattern, or another -g")
+      ->allow_extra_args(false);
+  verb.add_option("-v,--exclude", exclude, "No records whose text matches this pattern")
+      ->allow_extra_args(false);
+}
+
+bool is_filter(std::string_view word) {
+  return has_space(word) || word.find_first_of("=<>:\"'`()") != std::string_view::npos;
+}
+
+Result<std::string> query_of(const FilterWords& words) {
+  std::vector<std::string> parts;
+  if (words.priority) {
+    TRY_ASSIGN(levels, level_text(*words.priority));
+    parts.push_back(std::move(levels));
+  }
+  // Side by side, so that two values of one field mean either.
+  std::string matches;
+  for (const std::string& word : words.matches) {
+    const std::string text = match_text(word);
+    const bool single = text != word;
+    if (single) {
+      TRY(check(text, word));
+    } else {
+      TRY(flag_value("'" + word + "'", query::Query::parse(text)));
+    }
+    matches += single ? text + " " : "(" + text + ") ";
+  }
+  if (!matches.empty()) parts.push_back("(" + matches + ")");
+  if (words.query) {
+    TRY(flag_value("--query", query::Query::parse(*words.query)));
+    if (words.query->find_first_not_of(" \t\n") != std::string::npos) {
+      parts.push_back("(" + *words.query + ")");
+    }
+  }
+  std::vector<std::string> wanted;
+  for (const std::string& pattern : words.grep) {
+    TRY_ASSIGN(text, pattern_text("-g", pattern));
+    wanted.push_back(std::move(text));
+  }
+  if (!wanted.empty()) parts.push_back(fmt::format("({})", fmt::join(wanted, " OR ")));
+  for (const std::string& pattern : words.exclude) {
+    TRY_ASSIGN(text, pattern_text("-v", pattern));
+    parts.push_back("-" + text);
+  }
+  std::string text = fmt::format("{}", fmt::join(parts, " "));
+  TRY(query::Query::parse(text));
+  return text;
+}
+
+namespace {
+
+constexpr std::uint64_t kTailLines = 10;
+
+Result<std::uint64_t> count_of(std::string_view text) {
+  if (const auto number = parse_whole_number(text)) return *number;
+  return fail(Errc::kInvalidArgument, fmt::format("-n takes a number or 'all', not '{}'", text));
+}
+
+Result<void> split_words(const std::vector<std::string>& words, ReadOptions& options,
+                         FilterWords& filters) {
+  for (const std::string& word : words) {
+    (is_filter(word) ? filters.matches : options.streams).push_back(word);
+  }
+  if (options.streams.empty())
+    return fail(Errc::kInvalidArgument,
+                "name a stream before the filters; 'logctl streams ls' lists them");
+  for (const std::string& stream : options.streams) {
+    if (stream.contains('/') && options.streams.size() > 1) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("'{}' names a shard; only one can be read at a time", stream));
+    }
+  }
+  return {};
+}
+
+std::unexpected<Error> offset_without_shard(std::string_view flag) {
+  return fail(Errc::kInvalidArgument,
+              fmt::format("{}: an offset needs STREAM/SHARD, because offsets count within a shard; "
+                          "a time is written like 5m (ago) or 2026-11-23T10:00:00Z",
+                          flag));
+}
+
+// Starts with the records from `since` on.
+void start_since(TimeUs since, const ReadArguments& arguments, ReadOptions& options) {
+  options.start = {.kind = TailStart::Kind::kTime, .time = since};
+  if (arguments.by == "append") return;
+  options.event_since = since;
+  options.start.by_event_time = true;
+}
+
+// Where --from points: an offset of one shard, or a time.
+Result<void> start_at(std::string_view from, const ReadArguments& arguments, TimeUs now,
+                      ReadOptions& options) {
+  if (from == "start" || from == "end") {
+    options.start.kind = from == "end" ? TailStart::Kind::kLatest : TailStart::Kind::kEarliest;
+    return {};
+  }
+  if (const auto offset = parse_whole_number(from)) {
+    if (!options.streams.front().contains('/')) {
+      return offset_without_shard("--from");
+    }
+    options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*offset)};
+    return {};
+  }
+  TRY_ASSIGN(time, flag_value("--from", parse_time(from, now)));
+  start_since(time, arguments, options);
+  return {};
+}
+
+// "Until now" is the end of each shard when it is asked for. A comparison of times would leave out
+// what was stamped by a clock that was ahead.
+//
+// Records of earlier events may be appended at any time later. Only a tail that follows must end.
+Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
+                    ReadOptions& options) {
+  const bool has_since = options.start.kind == TailStart::Kind::kTime;
+  if (has_since && until < options.start.time) {
+    return fail(Errc::kInvalidArgument, "the end is before the beginning: exchange the two times");
+  }
+  if (until == now) {
+    options.follow = false;
+    return {};
+  }
+  if (options.follow || (arguments.by == "append" && until < now)) options.until = until;
+  if (arguments.by != "append") options.query += " " + until_text(until);
+  return {};
+}
+
+Result<void> resolve_end(const ReadArguments& arguments, TimeUs now, ReadOptions& options) {
+  if (arguments.until) {
+    TRY_ASSIGN(until, flag_value("--until", parse_time(*arguments.until, now)));
+    TRY(end_at(until, now, arguments, options));
+  }
+  if (!arguments.to) return {};
+  // An offset may stand beside a time: whichever comes first ends it.
+  if (const auto offset = parse_whole_number(*arguments.to)) {
+    if (!options.streams.front().contains('/')) {
+      return offset_without_shard("--to");
+    }
+    options.to_offset = *offset;
+    return {};
+  }
+  if (arguments.until) {
+    return fail(Errc::kInvalidArgument, "--to and --until both have a time; use only one");
+  }
+  TRY_ASSIGN(time, flag_value("--to", parse_time(*arguments.to, now)));
+  return end_at(time, now, arguments, options);
+}
+
+Result<void> resolve_start(const ReadArguments& arguments, TimeUs now, ReadOptions& options) {
+  options.start = {.kind = TailStart::Kind::kEarliest};
+  std::optional<std::uint64_t> lines;
+  const bool all = arguments.lines == "all";
+  if (arguments.lines && !all) {
+    TRY_ASSIGN(count, count_of(*arguments.lines));
+    lines = count;
+  }
+  if (arguments.from) {
+    TRY(start_at(*arguments.from, arguments, now, options));
+  } else if (arguments.since) {
+    TRY_ASSIGN(since, flag_value("--since", parse_time(*arguments.since, now)));
+    if (since > now && is_time_of_day(*arguments.since)) {
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("--since: it is not {0} yet; write 'yesterday {0}' for the day before",
+                      *arguments.since));
+    }
+    start_since(since, arguments, options);
+  }
+  if (!arguments.is_tail) {
+    options.count_max = lines;
+    return {};
+  }
+  if (arguments.from || arguments.since) {
+    options.last_max = lines;
+    return {};
+  }
+  if (all) return {};
+  const std::uint64_t count = lines.value_or(kTailLines);
+  options.start = count == 0 ? TailStart{.kind = TailStart::Kind::kLatest}
+                             : TailStart{.kind = TailStart::Kind::kLast, .count = count};
+  return {};
+}
+
+// The number of records around a match. `exact` wins over the flag for both sides.
+Result<std::uint64_t> context_side(std::string_view flag, const std::optional<std::string>& exact,
+                                   const std::optional<std::string>& both) {
+  if (!exact && !both) return 0;
+  return flag_value(exact ? flag : "-C",
+                    parse_whole_number(exact ? *exact : *both, ContextSize::kMax));
+}
+
+Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) {
+  TRY_ASSIGN(after, context_side("-A", arguments.after, arguments.around));
+  TRY_ASSIGN(before, context_side("-B", arguments.before, arguments.around));
+  options.context = {.before = before, .after = after};
+  if (!options.reverse) return {};
+  if (options.follow) {
+    return fail(Errc::kInvalidArgument, "-r shows what is there now; leave out -f or -r");
+  }
+  if (options.cursor_file || options.show_cursor) {
+    return fail(Errc::kInvalidArgument, "-r has no cursor, because it reads backwards");
+  }
+  // The last N are the first N of what it prints.
+  if (options.start.kind == TailStart::Kind::kLast) {
+    options.count_max = options.start.count;
+    options.start = {.kind = TailStart::Kind::kEarliest};
+  }
+  if (options.start.kind == TailStart::Kind::kLatest) options.count_max = 0;
+  if (options.last_max) options.count_max = std::exchange(options.last_max, std::nullopt);
+  return {};
+}
+
+Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options) {
+  if (arguments.order == "append-time") return {};
+  if (arguments.order != "event-time") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--order takes append-time or event-time, not '{}'", arguments.order));
+  }
+  const auto refuse = [](std::string_view why) {
+    return fail(Errc::kInvalidArgument, fmt::format("--order event-time {}", why));
+  };
+  if (options.follow) {
+    return refuse(
+        "needs a fixed range, because an earlier event can arrive at any time; leave out -f or "
+        "--order");
+  }
+  if (options.cursor_file || options.show_cursor) {
+    return refuse("has no cursor; continue with --since or --until");
+  }
+  if (options.context.any()) return refuse("does not work with -A, -B or -C; leave out --order");
+  if (options.to_offset) return refuse("cannot end at an offset; give --to a time");
+  options.by_event_time = true;
+  if (options.start.kind == TailStart::Kind::kLast) {
+    options.last_max = options.start.count;
+    options.start = {.kind = TailStart::Kind::kEarliest};
+  }
+  return {};
+}
+
+}  // namespace
+
+void ReadArguments::declare(CLI::App& app) {
+  CLI::App& verb =
+      is_tail ? *app.add_subcommand("tail",
+                                    "Show the newest records; with -f also new ones as they arrive")
+              : *app.add_subcommand("read", "Read records from the first one to the last one");
+  verb.add_option("STREAM", words,
+                  "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
+      ->required();
+  verb.add_option("-n,--lines", lines,
+                  is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
+  verb.add_option("-S,--since", since, "Only records from this time on");
+  verb.add_option("-U,--until", until, "Only records before this time");
+  verb.add_option("--by", by, "Whose time that is: event or append [event]");
+  verb.add_option("--from", from, "Start at this offset (STREAM/SHARD) or time, at start or end");
+  filters.declare(verb);
+  verb.add_option("-A,--after", after, "Also the N records after each match");
+  verb.add_option("-B,--before", before, "Also the N records before each match");
+  verb.add_option("-C,--around", around, "Both");
+  verb.add_flag("-r,--reverse", options.reverse, "The newest records first");
+  verb.add_option("--order", order, "Order records by append-time or event-time [append-time]");
+  verb.add_option("-H,--highlight", options.highlight, "Highlight what matches this pattern");
+  verb.add_option("-o,--output", output,
+                  "short, short-iso, verbose, cat, raw, json, json-pretty or logfmt [short]");
+  verb.add_option("--format", record_template,
+                  "%t stream %p shard %o offset %T time %k key %s value %l level %h fields");
+  verb.add_option("--cursor-file", options.cursor_file,
+                  "Start after the cursor in this file, and keep the file up to date");
+  verb.add_flag("--show-cursor", options.show_cursor, "Print the cursor at the end");
+  verb.add_flag("--skip-gaps", options.skip_gaps,
+                "Continue after records that are missing or unreadable");
+  verb.add_option("--fields", fields,
+                  "Show only these fields: host,user.*; or hide some: -host,-user.*");
+  if (is_tail) {
+    verb.add_flag("-f,--follow", follow, "Continue with new records as they arrive");
+  } else {
+    verb.add_option("--to", to, "Stop before this offset (STREAM/SHARD) or time");
+  }
+  verb.footer(is_tail ? kTailHelp : kReadHelp);
+}
+
+Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now) {
+  if (arguments.from && arguments.since) {
+    return fail(Errc::kInvalidArgument, "--from and --since both set the start; use only one");
+  }
+  ReadOptions options = std::move(arguments.options);
+  options.follow = arguments.follow;
+  TRY(split_words(arguments.words, options, arguments.filters));
+  if (arguments.by != "event" && arguments.by != "append") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--by takes event or append, not '{}'", arguments.by));
+  }
+  TRY_ASSIGN(query, query_of(arguments.filters));
+  options.query = std::move(query);
+  TRY(resolve_start(arguments, now, options));
+  TRY(resolve_end(arguments, now, options));
+  TRY(resolve_view(arguments, options));
+  TRY(resolve_order(arguments, options));
+  TRY_ASSIGN(format, parse_output_format(arguments.output));
+  options.print.format = format;
+  if (arguments.record_template) {
+    TRY(flag_value("--format", check_template(*arguments.record_template)));
+  }
+  options.print.record_template = arguments.record_template;
+  if (arguments.fields) {
+    TRY_ASSIGN(fields, flag_value("--fields", FieldChoice::parse(*arguments.fields)));
+    options.print.fields = std::move(fields);
+  }
+  return options;
+}
 
 namespace {
 
@@ -57,7 +488,8 @@ std::string_view advice(Errc code) {
   return "";
 }
 
-// "-- 5 records of app/0 are gone (0 to 4): trimmed --"
+}  // namespace
+
 std::string gap_text(const Gap& gap) {
   return fmt::format("-- {} records of {}/{} {} ({} to {}): {} --", gap.to - gap.from, gap.stream,
                      gap.shard.value(),
@@ -65,10 +497,11 @@ std::string gap_text(const Gap& gap) {
                      gap.to.value() - 1, errc_name(gap.reason));
 }
 
-// Adds to the message what the user can do.
 Error with_advice(const Error& error) {
   return {error.code(), error.message() + std::string(advice(error.code()))};
 }
+
+namespace {
 
 // How often an idle tail looks whether it was interrupted.
 constexpr std::chrono::milliseconds kWait{200};
@@ -429,69 +862,26 @@ Outcome run_read(Session& session, const ReadOptions& options) {
 
 namespace {
 
-// How often an idle count looks whether it was interrupted.
-constexpr std::chrono::milliseconds kCountWait{200};
-constexpr std::uint64_t kProgressEvery = 100'000;
+class ReadCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    read_.declare(app);
+    tail_.is_tail = true;
+    tail_.declare(app);
+  }
 
-// Says which fields or numbers the records lack.
-void explain_counts(Session& session, const TailOptions& where, const query::Query& wanted,
-                    const CountBy& by, const RecordTally& tally) {
-  std::vector<query::AskedField> asked = wanted.asked_fields();
-  if (tally.total() > 0) {
-    std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
+  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+    TRY_ASSIGN(options, resolve(parsed.get_name() == "tail" ? tail_ : read_, now));
+    return with_client(run_read, std::move(options));
   }
-  if (const auto name = tally.missing_field()) {
-    session.terminal.status(count_by_hint(session.client, where, *name, tally.other_fields()));
-  }
-  if (!by.of.empty() && tally.with_numbers() < tally.total()) {
-    session.terminal.status(fmt::format("{} of {} records have no number in '{}'",
-                                        grouped(tally.total() - tally.with_numbers()),
-                                        grouped(tally.total()), by.of));
-    if (tally.with_numbers() == 0) asked.push_back({.name = by.of, .value = {}});
-  }
-  const auto hint = search_hint(session.client, where, std::move(asked));
-  if (hint) session.terminal.status(*hint);
-}
+
+ private:
+  ReadArguments read_;
+  ReadArguments tail_;
+};
 
 }  // namespace
 
-Outcome run_count(Session& session, const CountOptions& options) {
-  const ReadOptions& records = options.records;
-  const std::string since = records.event_since ? since_text(*records.event_since) : "";
-  TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
-  RecordTally tally(options.by,
-                    session.global.zone == Zone::kUtc ? TimeZone::utc() : TimeZone::local());
-  TailOptions what{.start = records.start,
-                   .until = records.until,
-                   .count = tally.request(),
-                   .skip_gaps = records.skip_gaps};
-  wanted.apply_to(what);
-  const auto named = choose_streams(session.client, records.streams, what);
-  if (!named) return std::unexpected(with_advice(named.error()));
-  const TailOptions where{.streams = what.streams, .shard = what.shard};
-  const auto opened = session.client.tail(std::move(what));
-  if (!opened) return std::unexpected(with_advice(opened.error()));
-  while (!session.interrupted.load()) {
-    const auto item = (*opened)->next(kCountWait);
-    if (!item) return std::unexpected(with_advice(item.error()));
-    if (std::holds_alternative<Tail::End>(*item)) break;
-    if (const auto* gap = std::get_if<Gap>(&*item)) {
-      session.terminal.status(gap_text(*gap));
-    }
-    const std::uint64_t before = tally.total();
-    TRY(tally.add(query::counts_in(tally.request(), *item)));
-    if (tally.total() / kProgressEvery > before / kProgressEvery) {
-      session.terminal.progress(fmt::format("{} records counted", grouped(tally.total())));
-    }
-  }
-  session.terminal.data(options.format == ListFormat::kJson ? tally.json()
-                                                            : tally.chart(session.global.zone));
-  if (!session.interrupted.load()) {
-    explain_counts(session, where, wanted, options.by, tally);
-    return ExitCode::kOk;
-  }
-  session.terminal.status("interrupted: not all records were counted");
-  return ExitCode::kInterrupted;
-}
+std::unique_ptr<Command> make_read_command() { return std::make_unique<ReadCommand>(); }
 
 }  // namespace lignum::cli

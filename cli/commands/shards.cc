@@ -1,8 +1,9 @@
-// `logctl shards ...` and `logctl balance`: what is busy, and what moves.
+// `logctl shards` and `logctl balance`: show the load of shards, and move shards between groups.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
@@ -11,16 +12,21 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/administration.h"
+#include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -28,6 +34,58 @@
 namespace lignum::cli {
 
 namespace {
+
+constexpr const char* kShardsHelp = R"(
+A stream has shards. Each takes its appends in one group, and one node leads that group.
+
+Examples:
+  logctl shards ls                    # the busiest first
+  logctl shards move web/0 --to 7)";
+
+constexpr const char* kShardsListHelp = R"(
+The rates are those of the last ten seconds. NODE leads the group. OLDER names the groups that have
+older records of a shard that has moved.
+
+Examples:
+  logctl shards ls
+  logctl shards ls web -o json)";
+
+constexpr const char* kShardsMoveHelp = R"(
+Appends pause for a moment and continue in the other group. Old records stay where they are, and
+readers go on by themselves. The cluster moves busy shards by itself: see 'logctl balance'.
+
+Example:
+  logctl shards move web/0 --to 7)";
+
+constexpr const char* kBalanceHelp = R"(
+The cluster moves shards from busy groups to idle ones, and replicas away from full disks.
+The table shows each group, the NODE that leads it, and its LOAD over the last minutes.
+
+Examples:
+  logctl balance              # what it did, what comes next, and why
+  logctl balance off
+  logctl balance --dry-run    # all that it would do now
+  logctl balance on)";
+
+struct ShardsListOptions {
+  // Empty: all streams.
+  std::string stream;
+  std::optional<ShardNumber> shard{};
+  ListFormat format = ListFormat::kTable;
+};
+
+struct ShardsMoveOptions {
+  std::string stream;
+  ShardNumber shard;
+  GroupId to;
+};
+
+struct BalanceOptions {
+  // Empty: only show.
+  std::optional<bool> on;
+  bool dry_run = false;
+  ListFormat format = ListFormat::kTable;
+};
 
 namespace json = boost::json;
 
@@ -164,8 +222,6 @@ std::string balance_text(const Balance& balance, bool dry_run, Zone zone) {
   return text;
 }
 
-}  // namespace
-
 Outcome run_shards_list(Session& session, const ShardsListOptions& options) {
   TRY_ASSIGN(loads, session.client.shard_loads(options.stream));
   if (options.shard) {
@@ -236,5 +292,91 @@ Outcome run_balance(Session& session, const BalanceOptions& options) {
   }
   return ExitCode::kOk;
 }
+
+// The arguments of `logctl shards ...` and `logctl balance`, between declare() and prepare().
+struct ShardArguments {
+  std::string stream;  // for a move: STREAM/SHARD
+  std::string to;
+  std::string state;
+  std::string output = "table";
+  bool dry_run = false;
+
+  // Adds the verbs to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the action after `app` has parsed `parsed`, one of the two.
+  [[nodiscard]] Result<Action> prepare(const CLI::App& parsed) const;
+};
+
+void ShardArguments::declare(CLI::App& app) {
+  CLI::App* shards = app.add_subcommand("shards", "List the busiest shards, or move one");
+  shards->require_subcommand(1);
+  shards->footer(kShardsHelp);
+  CLI::App* list = shards->add_subcommand("ls", "Show what is busy, and where");
+  list->add_option("STREAM", stream,
+                   "Show all shards of this stream, also idle ones; or STREAM/SHARD");
+  list->footer(kShardsListHelp);
+  CLI::App* move = shards->add_subcommand("move", "Let a shard continue in another group");
+  move->add_option("SHARD", stream, "The shard, as STREAM/SHARD")->required();
+  move->add_option("--to", to, "The number of the group")->required();
+  move->footer(kShardsMoveHelp);
+  CLI::App* balance =
+      app.add_subcommand("balance", "Show what the cluster moves by itself, and why");
+  balance->add_option("STATE", state, "Switch it on or off");
+  balance->add_flag("--dry-run", dry_run,
+                    "Show all moves that it would make, even while it is off");
+  balance->footer(kBalanceHelp);
+  for (CLI::App* verb : {list, balance})
+    verb->add_option("-o,--output", output, "table or json [table]");
+}
+
+Result<Action> ShardArguments::prepare(const CLI::App& parsed) const {
+  TRY_ASSIGN(format, parse_list_format(output));
+  if (parsed.get_name() == "balance") {
+    if (!state.empty() && state != "on" && state != "off") {
+      return fail(Errc::kInvalidArgument, "balance takes 'on' or 'off', not '" + state + "'");
+    }
+    if (!state.empty() && dry_run) {
+      return fail(Errc::kInvalidArgument,
+                  "--dry-run switches nothing " + state + "; leave out one of the two");
+    }
+    BalanceOptions options{.on = std::nullopt, .dry_run = dry_run, .format = format};
+    if (!state.empty()) options.on = state == "on";
+    return with_client(run_balance, options);
+  }
+  const bool lists = parsed.get_subcommands().front()->get_name() == "ls";
+  if (lists && stream.empty())
+    return with_client(run_shards_list, ShardsListOptions{.stream = {}, .format = format});
+  TRY_ASSIGN(name, parse_shard_name(stream));
+  if (lists)
+    return with_client(
+        run_shards_list,
+        ShardsListOptions{.stream = name.stream, .shard = name.shard, .format = format});
+  if (!name.shard) {
+    return fail(Errc::kInvalidArgument, "name one shard, such as " + name.stream +
+                                            "/0; 'logctl shards ls " + name.stream +
+                                            "' lists them");
+  }
+  TRY_ASSIGN(group, flag_value("--to", parse_whole_number(to, UINT32_MAX)));
+  return with_client(run_shards_move,
+                     ShardsMoveOptions{.stream = name.stream,
+                                       .shard = *name.shard,
+                                       .to = GroupId(static_cast<std::uint32_t>(group))});
+}
+
+class ShardsCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { arguments_.declare(app); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    return arguments_.prepare(parsed);
+  }
+
+ private:
+  ShardArguments arguments_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_shards_command() { return std::make_unique<ShardsCommand>(); }
 
 }  // namespace lignum::cli

@@ -1,28 +1,31 @@
-// `logctl streams ...`: create, list, describe, change, trim and delete streams.
+// `logctl streams`: creates, lists, describes, changes, trims and deletes streams.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
-#include <boost/json/string.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <limits>
+#include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/client/tail_cursor.h"
 #include "net/reading/stream_choice.h"
@@ -33,6 +36,90 @@
 namespace lignum::cli {
 
 namespace {
+
+constexpr const char* kStreamsHelp = R"(
+A stream is a named log. It consists of shards; records with the same key are in one shard and keep
+their order.
+
+Examples:
+  logctl streams create app --shards 8 --retention 30d
+  logctl streams ls -o json
+  logctl streams describe app           # groups, offsets and sizes of its shards
+  logctl streams set app --retention 1d
+  logctl streams trim app --before 2h   # deletes the records older than two hours
+  logctl streams delete app)";
+
+constexpr const char* kStreamsCreateHelp = R"(
+Example:
+  logctl streams create app --shards 8 --retention 30d --retention-bytes 100GiB
+
+The oldest records are deleted when they are older than --retention, or when the stream is larger
+than --retention-bytes.
+If the stream exists with the same settings, create succeeds. If it has other settings, the exit
+code is 6; change them with 'logctl streams set'.)";
+
+constexpr const char* kStreamsSetHelp = R"(
+Changes only the settings that you write. Records that the new settings do not keep are deleted for
+good within seconds. The number of shards cannot change.
+
+Examples:
+  logctl streams set app --retention 1d
+  logctl streams set app --retention forever --retention-bytes 10GiB)";
+
+constexpr const char* kStreamsTrimHelp = R"(
+Deletes the oldest records for good: those appended before a time, or those of one shard below an
+offset. Shows how many, and asks for the stream's name. If standard input is not a terminal, --yes
+is needed.
+
+Examples:
+  logctl streams trim app --before 7d --dry-run
+  logctl streams trim app --before 2026-11-23T10:00:00Z
+  logctl streams trim app/0 --before 1000 --yes
+
+An offset above the end of the shard is refused (exit code 6). An offset at its start or below
+deletes nothing.)";
+
+constexpr const char* kStreamsDeleteHelp = R"(
+Deletes a stream and its records for good. Asks for the stream's name. If standard input is not a
+terminal, --yes is needed.
+
+Example:
+  logctl streams delete app --yes)";
+
+struct StreamsCreateOptions {
+  std::string stream;
+  StreamOptions settings;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsListOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsDescribeOptions {
+  std::string stream;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsSetOptions {
+  std::string stream;
+  StreamChanges changes;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsTrimOptions {
+  std::string stream;        // or STREAM/SHARD
+  std::uint64_t before = 0;  // an offset; used if there is no time
+  std::optional<TimeUs> before_time = std::nullopt;
+  bool yes = false;
+  bool dry_run = false;
+};
+
+struct StreamsDeleteOptions {
+  std::string stream;
+  bool yes = false;
+  bool dry_run = false;
+};
 
 namespace json = boost::json;
 using std::chrono::milliseconds;
@@ -146,8 +233,6 @@ std::optional<StreamSize> size_of(const StreamDescription& stream) {
   return size;
 }
 
-}  // namespace
-
 Outcome run_streams_create(Session& session, const StreamsCreateOptions& options) {
   const auto made = session.client.create_stream(options.stream, options.settings);
   if (!made && made.error().code() == Errc::kAlreadyExists) {
@@ -256,8 +341,6 @@ Outcome run_streams_delete(Session& session, const StreamsDeleteOptions& options
   return ExitCode::kOk;
 }
 
-namespace {
-
 // What goes from one shard: [start, before) of [start, next).
 struct Cut {
   ShardNumber shard;
@@ -343,8 +426,6 @@ std::string describe(const StreamsTrimOptions& options, const std::vector<Cut>& 
   return text + " for good";
 }
 
-}  // namespace
-
 Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options) {
   TRY_ASSIGN(name, parse_shard_name(options.stream));
   if (!name.shard && !options.before_time) {
@@ -383,5 +464,178 @@ Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options) {
   }
   return ExitCode::kOk;
 }
+
+// The flags as text, before validation.
+struct StreamsArguments {
+  StreamsCreateOptions create;
+  std::optional<std::string> shards;
+  std::optional<std::string> retention;
+  std::optional<std::string> retention_bytes;
+  std::vector<std::string> config;
+  StreamsDescribeOptions describe;
+  StreamsSetOptions set;
+  StreamsTrimOptions trim;
+  std::string before;
+  StreamsDeleteOptions remove;
+  std::string output = "table";
+};
+
+void declare_streams(CLI::App& app, StreamsArguments& words) {
+  CLI::App* streams =
+      app.add_subcommand("streams", "Create, list, describe, change, trim, delete streams");
+  streams->require_subcommand(1);
+  streams->footer(kStreamsHelp);
+  const auto with_output = [&words](CLI::App* verb) {
+    verb->add_option("-o,--output", words.output, "table or json [table]");
+  };
+  CLI::App* create = streams->add_subcommand("create", "Create a stream");
+  create
+      ->add_option("STREAM", words.create.stream,
+                   "Its name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
+      ->required();
+  create->add_option("-s,--shards", words.shards,
+                     "Number of shards; it cannot change later [the node's default: 4]");
+  create->add_option("--retention", words.retention,
+                     "Keep records this long, or 'forever' [the node's default: 7d]");
+  create->add_option("--retention-bytes", words.retention_bytes,
+                     "Keep at most this much, or 'unlimited'");
+  create
+      ->add_option("--config", words.config,
+                   "A Kafka topic setting, such as cleanup.policy=compact; may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
+  create->footer(kStreamsCreateHelp);
+  with_output(create);
+  with_output(streams->add_subcommand("ls", "List streams"));
+  CLI::App* set = streams->add_subcommand("set", "Change how long a stream keeps records");
+  set->add_option("STREAM", words.set.stream, "The stream")->required();
+  set->add_option("--retention", words.retention, "Keep records this long, or 'forever'");
+  set->add_option("--retention-bytes", words.retention_bytes,
+                  "Keep at most this much, or 'unlimited'");
+  set->footer(kStreamsSetHelp);
+  with_output(set);
+  CLI::App* describe =
+      streams->add_subcommand("describe", "Show the shards of a stream, their offsets and sizes");
+  describe->add_option("STREAM", words.describe.stream, "The stream")->required();
+  with_output(describe);
+  CLI::App* trim = streams->add_subcommand("trim", "Delete the oldest records");
+  trim->add_option("STREAM", words.trim.stream, "The stream, or STREAM/SHARD")->required();
+  trim->add_option(
+          "--before", words.before,
+          "Delete what was appended before this time; with STREAM/SHARD also: before this offset")
+      ->required();
+  trim->footer(kStreamsTrimHelp);
+  trim->add_flag("-y,--yes", words.trim.yes, "Do not ask for confirmation");
+  trim->add_flag("--dry-run", words.trim.dry_run, "Only show what would be deleted");
+  CLI::App* remove = streams->add_subcommand("delete", "Delete a stream and its records");
+  remove->add_option("STREAM", words.remove.stream, "The stream")->required();
+  remove->footer(kStreamsDeleteHelp);
+  remove->add_flag("-y,--yes", words.remove.yes, "Do not ask for confirmation");
+  remove->add_flag("--dry-run", words.remove.dry_run, "Only show what would be deleted");
+}
+
+Result<StreamChanges> retention_options(const StreamsArguments& words) {
+  StreamChanges changes;
+  if (words.retention == "forever") {
+    changes.retention = milliseconds(-1);
+  } else if (words.retention) {
+    TRY_ASSIGN(retention, flag_value("--retention", parse_duration(*words.retention)));
+    changes.retention = std::chrono::ceil<milliseconds>(retention);
+    if (retention.count() == 0) {
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("--retention: '{}' would keep nothing; write how long to keep records, "
+                      "like 7d, or 'forever'",
+                      *words.retention));
+    }
+  }
+  if (words.retention_bytes == "unlimited") {
+    changes.retention_bytes = -1;
+  } else if (words.retention_bytes) {
+    TRY_ASSIGN(bytes, flag_value("--retention-bytes", parse_size_limit(*words.retention_bytes)));
+    changes.retention_bytes = static_cast<std::int64_t>(bytes);
+    if (bytes == 0) {
+      return fail(Errc::kInvalidArgument,
+                  "--retention-bytes: 0 would keep nothing; write how much to keep, like 10GiB");
+    }
+  }
+  return changes;
+}
+
+Result<Action> prepare_create(const StreamsArguments& words) {
+  StreamsCreateOptions options = words.create;
+  if (words.shards) {
+    constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+    TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*words.shards, kMost)));
+    options.settings.shards = static_cast<std::uint32_t>(shards);
+  }
+  TRY_ASSIGN(retention, retention_options(words));
+  options.settings.retention = retention.retention;
+  options.settings.retention_bytes = retention.retention_bytes;
+  for (const std::string& setting : words.config) {
+    const std::size_t equals = setting.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--config takes name=value, not '{}'", setting));
+    }
+    options.settings.config[setting.substr(0, equals)] = setting.substr(equals + 1);
+  }
+  TRY_ASSIGN(format, parse_list_format(words.output));
+  options.format = format;
+  return with_client(run_streams_create, options);
+}
+
+Result<Action> prepare_set(const StreamsArguments& words) {
+  StreamsSetOptions options = words.set;
+  TRY_ASSIGN(changes, retention_options(words));
+  if (!changes.retention && !changes.retention_bytes) {
+    return fail(Errc::kInvalidArgument, "nothing to change: add --retention or --retention-bytes");
+  }
+  options.changes = changes;
+  TRY_ASSIGN(format, parse_list_format(words.output));
+  options.format = format;
+  return with_client(run_streams_set, options);
+}
+
+Result<Action> prepare_trim(const StreamsArguments& words, TimeUs now) {
+  StreamsTrimOptions options = words.trim;
+  if (words.before.find_first_not_of("0123456789") != std::string::npos) {
+    TRY_ASSIGN(time, flag_value("--before", parse_time(words.before, now)));
+    options.before_time = time;
+    return with_client(run_streams_trim, options);
+  }
+  TRY_ASSIGN(before, flag_value("--before", parse_whole_number(words.before)));
+  options.before = before;
+  return with_client(run_streams_trim, options);
+}
+
+Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& words, TimeUs now) {
+  const std::string& name = streams.get_subcommands().front()->get_name();
+  if (name == "create") return prepare_create(words);
+  if (name == "set") return prepare_set(words);
+  if (name == "trim") return prepare_trim(words, now);
+  if (name == "delete") return with_client(run_streams_delete, words.remove);
+  TRY_ASSIGN(format, parse_list_format(words.output));
+  if (name == "ls") return with_client(run_streams_list, StreamsListOptions{.format = format});
+  return with_client(run_streams_describe,
+                     StreamsDescribeOptions{.stream = words.describe.stream, .format = format});
+}
+
+class StreamsCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { declare_streams(app, arguments_); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+    return prepare_streams(parsed, arguments_, now);
+  }
+
+ private:
+  StreamsArguments arguments_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_streams_command() { return std::make_unique<StreamsCommand>(); }
 
 }  // namespace lignum::cli

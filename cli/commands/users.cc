@@ -1,36 +1,126 @@
-// `logctl users ...`: who may use the cluster, and for what.
+// `logctl users`: manages users, their permissions, quotas and keys.
+
+#include "cli/commands/users.h"
 
 #include <fmt/format.h>
 
+#include <CLI/App.hpp>
 #include <algorithm>
+#include <array>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
-#include <expected>
+#include <limits>
+#include <memory>
+#include <optional>
 #include <ranges>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <tuple>
 #include <utility>
 #include <vector>
 
-#include "cli/admin_arguments.h"
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/client/client_access.h"
 #include "net/text/nearest_word.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 
 namespace lignum::cli {
 
 namespace {
+
+constexpr const char* kUsersHelp = R"(
+As soon as there is a user, everybody has to log in. Without any login, the cluster's token allows
+everything: it is in the file 'token' of each data directory.
+
+Examples:
+  sudo logctl --token-file /var/lib/lignum/token users add ada --admin   # the first user
+  logctl users add shop --write 'shop-*'
+  logctl users set shop --read 'shop-*' --write-rate 10MiB/s
+  logctl users ls
+  logctl users rm shop)";
+
+constexpr const char* kUsersAddHelp = R"(
+Prints one line, the login line. It is a secret, and nobody can be shown it again. People give it to
+'logctl login', programs to the client library.
+A right holds for the names, or beginnings of names, that you write. The streams need not exist yet.
+
+Examples:
+  logctl users add bob --read '*'
+  logctl users add shop --write 'shop-*' --read shop-orders,shop-users
+  logctl users add billing --read shop-orders > billing.login
+  logctl users add audit --read 'shop-*' --group 'audit-*'   # a Kafka consumer)";
+
+constexpr const char* kUsersSetHelp = R"(
+Changes only what you write: rights are added, --revoke takes one away. Open connections notice it
+at once.
+
+Examples:
+  logctl users set shop --read 'app-*'
+  logctl users set shop --revoke 'read app-*' --write-rate unlimited
+  logctl users set ada --revoke admin)";
+
+constexpr const char* kUsersKeyHelp = R"(
+A user can have several keys, one for each machine or member of a team. To replace a key without an
+interruption, add one, give it to the programs, and remove the old one when it is no longer used.
+
+Examples:
+  logctl users key add shop > shop.login
+  logctl users key rm shop 1)";
+
+// Rules and rates of a user. Absent rates stay as they are; 0: no limit.
+struct UserSettings {
+  std::vector<AccessRule> rules;
+  std::optional<std::uint64_t> write_rate;
+  std::optional<std::uint64_t> read_rate;
+  // As in User.
+  std::optional<std::uint32_t> search_cpu;
+  std::optional<std::uint32_t> max_shards;
+};
+
+struct UsersAddOptions {
+  std::string user;
+  UserSettings settings;
+};
+
+struct UsersSetOptions {
+  std::string user;
+  UserSettings settings;
+  // Rules to take away.
+  std::vector<AccessRule> revoked;
+};
+
+struct UsersListOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+struct UsersRemoveOptions {
+  std::string user;
+  bool yes = false;
+};
+
+struct KeyAddOptions {
+  std::string user;
+};
+
+struct KeyRemoveOptions {
+  std::string user;
+  std::uint32_t number = 0;
+  bool yes = false;
+};
 
 namespace json = boost::json;
 
@@ -176,8 +266,6 @@ std::string_view news_of_first_user(Session& session) {
          "login, then restart them without it (docs/operating/cluster.md).";
 }
 
-}  // namespace
-
 Outcome run_users_add(Session& session, const UsersAddOptions& options) {
   const UserSettings& settings = options.settings;
   const User user{.name = options.user,
@@ -282,5 +370,213 @@ Outcome run_key_remove(Session& session, const KeyRemoveOptions& options) {
   session.terminal.status(fmt::format("key {} of user {} is removed", options.number, user.name));
   return ExitCode::kOk;
 }
+
+// Holds the arguments of one command line between declare() and prepare().
+struct UserArguments {
+  std::string user;
+  bool admin = false;
+  std::vector<std::string> read, write, manage, group;
+  std::vector<std::string> revoked;
+  std::optional<std::string> write_rate, read_rate, search_cpu, max_shards;
+  std::string key;
+  bool yes = false;
+  std::string output = "table";
+
+  // Adds the verbs to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the action after `app` has parsed `verb`. kInvalidArgument
+  // names the wrong flag.
+  [[nodiscard]] Result<Action> prepare(const CLI::App& verb) const;
+};
+
+constexpr std::array<std::string_view, 4> kRights = {"read", "write", "manage", "group"};
+
+// Names have no commas, so "app,web" means both. The node checks the names.
+void add_rules(std::string_view right, const std::vector<std::string>& lists,
+               std::vector<AccessRule>& rules) {
+  for (const std::string& list : lists) {
+    for (const auto name : std::views::split(list, ',')) {
+      const AccessRule rule{.right = std::string(right),
+                            .names = std::string(std::string_view(name))};
+      if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(rule);
+    }
+  }
+}
+
+// "read app-*" or "admin".
+Result<AccessRule> parse_rule(std::string_view text) {
+  const std::size_t space = std::min(text.find(' '), text.size());
+  const std::string right(text.substr(0, space));
+  const std::size_t names = std::min(text.find_first_not_of(' ', space), text.size());
+  std::vector<std::string> known(kRights.begin(), kRights.end());
+  known.emplace_back("admin");
+  const bool is_known = std::ranges::find(known, right) != known.end();
+  if (is_known && (right == "admin") == (names == text.size())) {
+    return AccessRule{.right = right, .names = std::string(text.substr(names))};
+  }
+  const auto nearest = is_known ? std::nullopt : nearest_word(right, known);
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--revoke: '{}' is not a right and its names, like 'read app-*'{}", text,
+                          nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
+}
+
+void declare_settings(CLI::App* verb, UserArguments& words) {
+  verb->add_option("USER", words.user, "The name of the user")->required();
+  verb->add_flag("--admin", words.admin, "Everything, on all streams; also changes users");
+  const auto rule = [verb](const char* flag, std::vector<std::string>& names, const char* help) {
+    verb->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
+  };
+  rule("--read", words.read, "Read these streams: NAME, or the beginning of names and '*'");
+  rule("--write", words.write, "Append to these streams, and create them");
+  rule("--manage", words.manage, "Create, change, trim and delete these streams");
+  rule("--group", words.group, "Use, move and delete these consumer groups of Kafka clients");
+  verb->add_option("--write-rate", words.write_rate,
+                   "Limit on each node, such as 10MiB/s, or 'unlimited'");
+  verb->add_option("--read-rate", words.read_rate, "The same for reading");
+  verb->add_option("--search-cpu", words.search_cpu,
+                   "CPU for searches on each node: 50% (of a core), or 'unlimited'");
+  verb->add_option("--max-shards", words.max_shards,
+                   "Shards in all streams that the user creates (default: 10000)");
+}
+
+std::optional<std::uint32_t> whole_number(std::string_view text) {
+  std::uint32_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+// Returns percent of one core for "50%", and 0 for "unlimited".
+Result<std::uint32_t> parse_search_cpu(std::string_view text) {
+  if (text == "unlimited") return 0;
+  const auto percent = whole_number(text.substr(0, text.size() - 1));
+  if (text.ends_with('%') && percent && *percent > 0) return *percent;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--search-cpu: '{}' must be a share of one core such as 50% or 200%, or "
+                          "'unlimited'",
+                          text));
+}
+
+Result<UserSettings> settings_of(const UserArguments& words) {
+  UserSettings settings;
+  if (words.admin) settings.rules.push_back({.right = "admin", .names = {}});
+  add_rules("read", words.read, settings.rules);
+  add_rules("write", words.write, settings.rules);
+  add_rules("manage", words.manage, settings.rules);
+  add_rules("group", words.group, settings.rules);
+  TRY_ASSIGN(write_rate, rate_flag("--write-rate", words.write_rate));
+  TRY_ASSIGN(read_rate, rate_flag("--read-rate", words.read_rate));
+  settings.write_rate = write_rate;
+  settings.read_rate = read_rate;
+  if (words.search_cpu) {
+    TRY_ASSIGN(percent, parse_search_cpu(*words.search_cpu));
+    settings.search_cpu = percent;
+  }
+  if (words.max_shards) settings.max_shards = whole_number(*words.max_shards);
+  if (words.max_shards && !settings.max_shards) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--max-shards: '{}' must be a number, such as 500", *words.max_shards));
+  }
+  return settings;
+}
+
+Result<Action> prepare_set(const UserArguments& words, UserSettings settings) {
+  UsersSetOptions options{.user = words.user, .settings = std::move(settings), .revoked = {}};
+  for (const std::string& text : words.revoked) {
+    TRY_ASSIGN(rule, parse_rule(text));
+    options.revoked.push_back(std::move(rule));
+  }
+  const bool changes = !options.settings.rules.empty() || !options.revoked.empty() ||
+                       options.settings.write_rate || options.settings.read_rate ||
+                       options.settings.search_cpu || options.settings.max_shards;
+  if (changes) return with_client(run_users_set, options);
+  return fail(Errc::kInvalidArgument,
+              "nothing to change: add a right (--read, --write, --manage, --group, --admin), "
+              "--revoke or a limit");
+}
+
+Result<Action> prepare_key(const CLI::App& key, const UserArguments& words) {
+  if (key.get_subcommands().front()->get_name() == "add")
+    return with_client(run_key_add, KeyAddOptions{.user = words.user});
+  constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+  TRY_ASSIGN(number, flag_value("NUMBER", parse_whole_number(words.key, kMost)));
+  return with_client(run_key_remove, KeyRemoveOptions{.user = words.user,
+                                                      .number = static_cast<std::uint32_t>(number),
+                                                      .yes = words.yes});
+}
+
+void UserArguments::declare(CLI::App& app) {
+  CLI::App* users = app.add_subcommand("users", "Add, list, change and remove users");
+  users->require_subcommand(1);
+  users->footer(kUsersHelp);
+  CLI::App* add = users->add_subcommand("add", "Add a user and print its login line");
+  declare_settings(add, *this);
+  add->footer(kUsersAddHelp);
+  CLI::App* set = users->add_subcommand("set", "Give rights to a user, take them, limit its rate");
+  declare_settings(set, *this);
+  set->add_option("--revoke", revoked, "Take a right away: 'read app-*', as 'users ls' shows it")
+      ->expected(1)
+      ->allow_extra_args(false)
+      ->take_all();
+  set->footer(kUsersSetHelp);
+  users->add_subcommand("ls", "List the users, their rights and keys")
+      ->add_option("-o,--output", output, "table or json [table]");
+  CLI::App* remove = users->add_subcommand("rm", "Remove a user and its keys");
+  remove->add_option("USER", user, "The user")->required();
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+  CLI::App* keys = users->add_subcommand("key", "Make or remove a key of a user");
+  keys->require_subcommand(1);
+  keys->footer(kUsersKeyHelp);
+  keys->add_subcommand("add", "Make another key and print its login line")
+      ->add_option("USER", user, "The user")
+      ->required();
+  CLI::App* drop = keys->add_subcommand("rm", "Remove a key");
+  drop->add_option("USER", user, "The user")->required();
+  drop->add_option("NUMBER", key, "The number of the key in 'logctl users ls'")->required();
+  drop->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+}
+
+Result<Action> UserArguments::prepare(const CLI::App& verb) const {
+  const CLI::App& change = *verb.get_subcommands().front();
+  const std::string& name = change.get_name();
+  if (name == "key") return prepare_key(change, *this);
+  if (name == "rm")
+    return with_client(run_users_remove, UsersRemoveOptions{.user = user, .yes = yes});
+  if (name == "ls") {
+    TRY_ASSIGN(format, parse_list_format(output));
+    return with_client(run_users_list, UsersListOptions{.format = format});
+  }
+  TRY_ASSIGN(settings, settings_of(*this));
+  if (name == "set") return prepare_set(*this, std::move(settings));
+  return with_client(run_users_add, UsersAddOptions{.user = user, .settings = std::move(settings)});
+}
+
+class UsersCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { arguments_.declare(app); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    return arguments_.prepare(parsed);
+  }
+
+ private:
+  UserArguments arguments_;
+};
+
+}  // namespace
+
+std::string print_rules(const std::vector<AccessRule>& rules) {
+  std::string text;
+  std::string_view last;
+  for (const AccessRule& rule : rules) {
+    if (!text.empty()) text += rule.right == last ? ", " : "; ";
+    if (rule.right != last) text += rule.names.empty() ? rule.right : rule.right + " ";
+    text += rule.names;
+    last = rule.right;
+  }
+  return text.empty() ? "-" : text;
+}
+
+std::unique_ptr<Command> make_users_command() { return std::make_unique<UsersCommand>(); }
 
 }  // namespace lignum::cli

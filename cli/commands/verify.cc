@@ -1,9 +1,11 @@
-#include "cli/commands/verify.h"
+// `logctl verify`: checks a data directory for corruption. With --cluster it compares the replicas
+// of a running cluster instead; see cluster_verify.h.
 
 #include <fmt/format.h>
 #include <signal.h>
 #include <sys/statvfs.h>
 
+#include <CLI/App.hpp>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -16,10 +18,14 @@
 #include <utility>
 #include <vector>
 
+#include "cli/commands/cluster_verify.h"
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
+#include "raft/base/types.h"
 #include "storage/format/data_layout.h"
 #include "storage/format/file.h"
 #include "storage/format/utf8.h"
@@ -31,6 +37,28 @@
 namespace lignum::cli {
 
 namespace {
+
+constexpr const char* kVerifyHelp = R"(
+Reads every file of a data directory and checks every byte that logd relies on; changes nothing.
+Each finding is 'damage' (exit code 7), 'torn' (a write that a crash cut short: the next start of
+logd cuts it off), 'leftover' (a file of unfinished work, which that start removes, or one that is
+not of logd, which stays) or 'unchecked' (it could not be judged).
+With --cluster it asks all nodes of a running cluster whether they have the same records. Exit code
+7 means that some differ, 5 that a node does not answer or a shard could not be compared in
+--timeout.
+
+Examples:
+  logctl verify /var/lib/lignum
+  logctl verify --map /var/lib/lignum | less
+  logctl verify --cluster
+  logctl verify /var/lib/lignum -o json | jq 'select(.finding == "damage")')";
+
+struct VerifyOptions {
+  std::string directory;
+  // Also print what every byte is for.
+  bool map = false;
+  ListFormat format = ListFormat::kTable;
+};
 
 namespace json = boost::json;
 using storage::ByteRange;
@@ -186,8 +214,8 @@ bool may_be_in_use(const std::filesystem::path& directory) {
   return !read_only && std::filesystem::exists(directory / storage::kLockFileName);
 }
 
-}  // namespace
-
+// kLocal where something is damaged. kUnavailable while a logd uses the directory, else errors as
+// scrub_directory(); kNotFound also where there is no directory.
 Result<ExitCode> run_verify(Terminal& terminal, const VerifyOptions& options) {
   // Nothing is under way that an interruption could hurt.
   ::signal(SIGINT, SIG_DFL);
@@ -211,5 +239,41 @@ Result<ExitCode> run_verify(Terminal& terminal, const VerifyOptions& options) {
   printer.tell(*totals);
   return totals->count(FindingKind::kDamage) == 0 ? ExitCode::kOk : ExitCode::kLocal;
 }
+
+class VerifyCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* verify = app.add_subcommand("verify", "Check a data directory, or the replicas");
+    verify->footer(kVerifyHelp);
+    verify->add_option("DIR", options_.directory, "The data directory of a stopped logd");
+    verify->add_flag("--cluster", cluster_,
+                     "Instead: whether all nodes of the cluster have the same records");
+    verify->add_flag("--map", options_.map, "Also print what every byte is for");
+    verify->add_option("-o,--output", output_, "table or json [table]");
+  }
+
+  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+    TRY_ASSIGN(format, parse_list_format(output_));
+    VerifyOptions options = options_;
+    if (options.directory.empty() != cluster_) {
+      return fail(Errc::kInvalidArgument, "verify needs either a data directory or --cluster");
+    }
+    if (!cluster_) {
+      options.format = format;
+      return [options](Runtime& runtime) { return run_verify(runtime.terminal, options); };
+    }
+    if (options.map) return fail(Errc::kInvalidArgument, "--map needs a data directory");
+    return with_client(run_cluster_verify, ClusterVerifyOptions{.format = format});
+  }
+
+ private:
+  VerifyOptions options_;
+  bool cluster_ = false;
+  std::string output_ = "table";
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_verify_command() { return std::make_unique<VerifyCommand>(); }
 
 }  // namespace lignum::cli

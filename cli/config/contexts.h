@@ -1,16 +1,14 @@
 #pragma once
 
-// Named clusters: their file, and `logctl context ...`.
+// Named clusters: the configuration file of logctl.
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "cli/output/exit_code.h"
-#include "cli/options.h"
-#include "cli/output/terminal.h"
 #include "net/client/client_access.h"
 #include "raft/base/error.h"
 
@@ -60,10 +58,5 @@ struct ConfigHome {
   std::optional<std::string> home;
 };
 [[nodiscard]] std::optional<std::string> config_path(const ConfigHome& home);
-
-// `path` is that of the configuration file.
-[[nodiscard]] Result<ExitCode> run_context(Terminal& terminal,
-                                           const std::optional<std::string>& path,
-                                           const ContextOptions& options);
 
 }  // namespace lignum::cli

@@ -10,7 +10,6 @@
 
 #include "cli/config/cluster_access.h"
 #include "cli/config/flag_value.h"
-#include "cli/options.h"
 #include "cli/output/terminal.h"
 #include "net/client/client_access.h"
 #include "net/text/quantity_text.h"

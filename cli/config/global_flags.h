@@ -2,11 +2,13 @@
 
 // The flags that every verb accepts, as text, and their conversion to options.
 
+#include <chrono>
 #include <optional>
 #include <string>
 
 #include "cli/config/cluster_access.h"
-#include "cli/options.h"
+#include "cli/output/terminal.h"
+#include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
@@ -14,6 +16,17 @@ class App;
 }
 
 namespace lignum::cli {
+
+struct GlobalOptions {
+  AccessWords words;
+  // What follows from `words` and the configuration file.
+  ClusterAccess access;
+  std::chrono::milliseconds timeout{10000};
+  ColorChoice color = ColorChoice::kAuto;
+  bool quiet = false;
+  // Of the times that are printed.
+  Zone zone = Zone::kLocal;
+};
 
 struct GlobalWords {
   std::optional<std::string> endpoints;

@@ -15,8 +15,8 @@
 #include <utility>
 #include <vector>
 
-#include "cli/agent/followed_file.h"
 #include "net/client/client.h"
+#include "net/client/record_fields.h"
 #include "net/intake/record_json.h"
 #include "net/logger/log_text.h"
 #include "net/query/condition.h"
@@ -205,7 +205,7 @@ std::string print_short(const ReadRecord& record, const PrintOptions& options) {
   out += text_of(record.value);
   for (const FieldView& field : record.fields) {
     // It only matters to `logctl follow`.
-    if (field.name == kPositionField) continue;
+    if (field.name == net::kPositionField) continue;
     const bool plain = options.escaping == Escaping::kVisible;
     net::add_logfmt_pair(field.name, plain ? records::without_colors(field.value) : field.value,
                          out);

@@ -1,17 +1,37 @@
 lignum_test(cli_tests
   SOURCES
-    config/cluster_access_test.cc
-    commands/cluster_test.cc
     command_line_test.cc
-    config/contexts_test.cc
-    input/record_parser_test.cc
-    input/multiline_test.cc
-    output/record_printer_test.cc
+    commands/cluster_test.cc
     commands/shard_comparison_test.cc
-  APART commands/cluster_view_test.cc input/record_builder_test.cc output/text_test.cc
-  LIBRARIES lignum_cli LABELS unit)
+    config/cluster_access_test.cc
+    config/contexts_test.cc
+    input/multiline_test.cc
+    input/record_parser_test.cc
+    output/record_printer_test.cc
+  APART
+    commands/cluster_view_test.cc
+    input/record_builder_test.cc
+    output/text_test.cc
+  LIBRARIES lignum_cli CLI11::CLI11 LABELS unit)
 
 lignum_test(cli_verb_tests
-  SOURCES bench/bench_test.cc commands/consumers_test.cc fake_client.cc agent/followed_file_test.cc agent/file_set_test.cc
-    input/input_file_test.cc commands/cluster_verify_test.cc commands/search_test.cc commands/users_test.cc commands/append_test.cc
+  SOURCES
+    agent/file_set_test.cc
+    agent/followed_file_test.cc
+    bench/bench_test.cc
+    commands/append_test.cc
+    commands/bench_test.cc
+    commands/cluster_verify_test.cc
+    commands/completion_test.cc
+    commands/consumers_test.cc
+    commands/context_test.cc
+    commands/nodes_test.cc
+    commands/read_test.cc
+    commands/search_test.cc
+    commands/shards_test.cc
+    commands/stat_test.cc
+    commands/streams_test.cc
+    commands/users_test.cc
+    input/input_file_test.cc
+    fake_client.cc
   LIBRARIES lignum_cli lignum_bench LABELS unit threads)

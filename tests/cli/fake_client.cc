@@ -233,6 +233,7 @@ Result<std::unique_ptr<Tail>> FakeClient::tail(TailOptions options) {
 }
 
 Result<StreamDescription> FakeClient::create_stream(std::string_view name, StreamOptions options) {
+  last_create = options;
   if (streams.contains(name)) {
     return fail(Errc::kAlreadyExists, fmt::format("stream '{}' exists with other settings", name));
   }
@@ -293,6 +294,7 @@ Result<ConsumerList> FakeClient::list_consumers(std::string_view name) {
 
 Result<std::vector<ConsumerOffset>> FakeClient::seek_consumers(const ConsumerSeek& seek,
                                                                const TailStart& to) {
+  last_seek = to;
   const auto stream = streams.find(seek.stream);
   if (stream == streams.end()) return no_stream(seek.stream);
   std::vector<ConsumerOffset> offsets;

@@ -55,6 +55,9 @@ class FakeClient final : public Client {
   std::map<std::string, Stream, std::less<>> streams;
   std::map<std::string, ConsumerGroup, std::less<>> consumers;
   std::vector<std::string> calls;
+  // The arguments of the latest create_stream() and seek_consumers() calls.
+  StreamOptions last_create;
+  TailStart last_seek;
 
   Stream& make(const std::string& name, std::uint32_t shards = 1);
 

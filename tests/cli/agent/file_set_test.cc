@@ -23,8 +23,8 @@
 #include <utility>
 #include <vector>
 
-#include "cli/agent/file_set.h"
 #include "cli/agent/directory_watcher.h"
+#include "cli/agent/file_set.h"
 #include "cli/agent/follow_state.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/log_file.h"

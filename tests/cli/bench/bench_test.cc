@@ -12,10 +12,10 @@
 #include <system_error>
 #include <vector>
 
-#include "cli/commands/bench.h"
 #include "cli/bench/baseline_rig.h"
 #include "cli/bench/node_load.h"
 #include "cli/bench/workload.h"
+#include "cli/commands/bench.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"

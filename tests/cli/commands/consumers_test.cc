@@ -1,25 +1,20 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <atomic>
 #include <cstdint>
-#include <expected>
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "cli/command_line.h"
 #include "cli/config/completion.h"
 #include "cli/output/exit_code.h"
-#include "cli/options.h"
-#include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/utf8.h"
+#include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
 namespace lignum::cli {
@@ -34,11 +29,7 @@ class Consumers : public testing::Test {
  protected:
   static constexpr TimeUs kHour = 3'600'000'000;
 
-  struct Run {
-    Outcome outcome;
-    std::string out;
-    std::string err;
-  };
+  using Run = CommandResult;
 
   Consumers() {
     client_.make("app", 2);
@@ -55,36 +46,10 @@ class Consumers : public testing::Test {
             .lag_records = records,
             .lag_us = static_cast<TimeUs>(records) * 1'000'000};
   }
-  static Result<Verb> parse(std::vector<std::string> words) {
-    words.insert(words.begin(), "consumers");
-    TRY_ASSIGN(parsed, parse_command_line(words, 10 * kHour));
-    return std::get<CommandLine>(parsed).verb;
-  }
-  // Runs `logctl consumers WORDS`.
+  // Runs `logctl consumers ARGUMENTS`.
   Run run(std::vector<std::string> words) {
-    const auto verb = parse(std::move(words));
-    if (!verb) return {.outcome = std::unexpected(verb.error()), .out = {}, .err = {}};
-    testing::internal::CaptureStdout();
-    testing::internal::CaptureStderr();
-    Outcome outcome = call(*verb);
-    std::string out = testing::internal::GetCapturedStdout();
-    std::string err = testing::internal::GetCapturedStderr();
-    return {.outcome = std::move(outcome), .out = std::move(out), .err = std::move(err)};
-  }
-  Outcome call(const Verb& verb) {
-    Terminal terminal(ColorChoice::kNever);
-    Session session{
-        .client = client_, .terminal = terminal, .global = global_, .interrupted = interrupted_};
-    if (const auto* list = std::get_if<ConsumersListOptions>(&verb)) {
-      return run_consumers_list(session, *list);
-    }
-    if (const auto* seek = std::get_if<ConsumersSeekOptions>(&verb)) {
-      return run_consumers_seek(session, *seek);
-    }
-    if (const auto* remove = std::get_if<ConsumersDeleteOptions>(&verb)) {
-      return run_consumers_delete(session, *remove);
-    }
-    return run_consumers_describe(session, std::get<ConsumersDescribeOptions>(verb));
+    words.insert(words.begin(), "consumers");
+    return run_logctl(client_, words, 10 * kHour);
   }
   std::string refusal(std::vector<std::string> words) {
     const Run refused = run(std::move(words));
@@ -93,8 +58,6 @@ class Consumers : public testing::Test {
   ConsumerGroup& billing() { return client_.consumers.at("billing"); }
 
   FakeClient client_;
-  GlobalOptions global_;
-  std::atomic<bool> interrupted_{false};
 };
 
 TEST_F(Consumers, AreListedWithAllRecordsAndTheWorstTime) {
@@ -158,9 +121,9 @@ TEST_F(Consumers, CannotControlTheTerminalOrBreakJson) {
 
 TEST_F(Consumers, AreMovedToThePositionsOfTail) {
   using Kind = TailStart::Kind;
-  const auto target = [](const std::string& flag, const std::string& value) {
-    return std::get<ConsumersSeekOptions>(parse({"seek", "billing", "app", flag, value}).value())
-        .to;
+  const auto target = [&](const std::string& flag, const std::string& value) {
+    EXPECT_TRUE(run({"seek", "billing", "app", flag, value}).outcome);
+    return client_.last_seek;
   };
   EXPECT_EQ(target("--from", "start").kind, Kind::kEarliest);
   EXPECT_EQ(target("--from", "end").kind, Kind::kLatest);

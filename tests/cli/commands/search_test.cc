@@ -1,8 +1,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <atomic>
-#include <chrono>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -10,17 +8,13 @@
 #include <variant>
 #include <vector>
 
-#include "cli/command_line.h"
-#include "cli/options.h"
-#include "cli/output/terminal.h"
-#include "cli/verbs.h"
 #include "net/client/client.h"
 #include "net/reading/pattern_tail.h"
 #include "net/reading/reverse_tail.h"
 #include "net/reading/stream_choice.h"
-#include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
+#include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
 namespace lignum::cli {
@@ -41,35 +35,20 @@ class SearchTest : public testing::Test {
     ASSERT_TRUE(client_.append_wait(stream, std::move(record)));
   }
 
-  // What a command says beside its results.
-  std::string hint(std::vector<std::string> words) {
-    testing::internal::CaptureStderr();
-    static_cast<void>(print(std::move(words)));
-    return testing::internal::GetCapturedStderr();
+  CommandResult run(std::vector<std::string> words) {
+    if (words.front() != "count") words.insert(words.end(), {"-o", "cat"});
+    return run_logctl(client_, words, kNow);
   }
 
+  // What a command says beside its results.
+  std::string hint(std::vector<std::string> words) { return run(std::move(words)).err; }
+
   std::string print(std::vector<std::string> words) {
-    if (words.front() != "count") words.insert(words.end(), {"-o", "cat"});
-    const auto parsed = parse_command_line(words, kNow);
-    if (!parsed) return parsed.error().message();
-    const Verb& verb = std::get<CommandLine>(*parsed).verb;
-    global_ = std::get<CommandLine>(*parsed).global;
-    testing::internal::CaptureStdout();
-    const Outcome outcome = [&] {
-      Terminal terminal(ColorChoice::kNever);
-      Session session{
-          .client = client_, .terminal = terminal, .global = global_, .interrupted = interrupted_};
-      const auto* count = std::get_if<CountOptions>(&verb);
-      return count != nullptr ? run_count(session, *count)
-                              : run_read(session, std::get<ReadOptions>(verb));
-    }();
-    const std::string out = testing::internal::GetCapturedStdout();
-    return outcome ? out : outcome.error().message();
+    const CommandResult result = run(std::move(words));
+    return result.outcome ? result.out : result.outcome.error().message();
   }
 
   FakeClient client_;
-  GlobalOptions global_;
-  std::atomic<bool> interrupted_{false};
 };
 
 TEST_F(SearchTest, FieldsAreCompared) {

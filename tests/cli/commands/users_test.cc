@@ -1,21 +1,12 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <atomic>
-#include <expected>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
-#include "cli/command_line.h"
-#include "cli/options.h"
-#include "cli/output/terminal.h"
-#include "cli/verbs.h"
-#include "net/client/client.h"
 #include "net/client/client_access.h"
-#include "net/text/quantity_text.h"
-#include "raft/base/error.h"
+#include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
 namespace lignum::cli {
@@ -26,42 +17,14 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::Not;
 
-template <class... Ts>
-struct Overloaded : Ts... {
-  using Ts::operator()...;
-};
-
 class Users : public testing::Test {
  protected:
-  struct Run {
-    Outcome outcome;
-    std::string out;
-    std::string err;
-  };
-  // Runs `logctl users WORDS`.
+  using Run = CommandResult;
+
+  // Runs `logctl users ARGUMENTS`.
   Run run(std::vector<std::string> words) {
-    words.insert(words.begin(), "users");
-    const auto parsed = parse_command_line(words, 0);
-    if (!parsed) return {.outcome = std::unexpected(parsed.error()), .out = {}, .err = {}};
-    testing::internal::CaptureStdout();
-    testing::internal::CaptureStderr();
-    Outcome outcome = [&] {
-      Terminal terminal(ColorChoice::kNever);
-      Session session{
-          .client = client_, .terminal = terminal, .global = global_, .interrupted = interrupted_};
-      return std::visit(
-          Overloaded{[&](const UsersAddOptions& o) { return run_users_add(session, o); },
-                     [&](const UsersSetOptions& o) { return run_users_set(session, o); },
-                     [&](const UsersListOptions& o) { return run_users_list(session, o); },
-                     [&](const UsersRemoveOptions& o) { return run_users_remove(session, o); },
-                     [&](const KeyAddOptions& o) { return run_key_add(session, o); },
-                     [&](const KeyRemoveOptions& o) { return run_key_remove(session, o); },
-                     [](const auto&) -> Outcome { return fail(Errc::kInternal, "another verb"); }},
-          std::get<CommandLine>(*parsed).verb);
-    }();
-    std::string out = testing::internal::GetCapturedStdout();
-    std::string err = testing::internal::GetCapturedStderr();
-    return {.outcome = std::move(outcome), .out = std::move(out), .err = std::move(err)};
+    words.insert(words.begin(), {"--endpoints", "10.0.0.1:7400", "--utc", "users"});
+    return run_logctl(client_, words);
   }
   std::string refusal(std::vector<std::string> words) {
     const Run refused = run(std::move(words));
@@ -70,9 +33,6 @@ class Users : public testing::Test {
   void add_ada() { ASSERT_TRUE(run({"add", "ada", "--admin"}).outcome); }
 
   FakeClient client_;
-  GlobalOptions global_{
-      .words = {}, .access = {.endpoints = {"10.0.0.1:7400"}}, .zone = Zone::kUtc};
-  std::atomic<bool> interrupted_{false};
 };
 
 TEST_F(Users, AreAddedWithALoginLineOnStandardOutput) {

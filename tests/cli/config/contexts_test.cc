@@ -11,10 +11,8 @@
 #include <vector>
 
 #include "cli/config/contexts.h"
-#include "cli/output/exit_code.h"
-#include "cli/options.h"
-#include "cli/output/terminal.h"
 #include "cli/config/text_file.h"
+#include "cli/output/exit_code.h"
 #include "net/client/client_access.h"
 #include "raft/base/error.h"
 
@@ -194,30 +192,6 @@ TEST_F(Files, TheWayForACursorIsTriedBeforeAndLeavesNoTrace) {
   }
   EXPECT_TRUE(std::filesystem::is_character_file("/dev/null"));
   EXPECT_FALSE(replace_text_file("/dev/null", "x"));
-}
-
-TEST_F(Files, ContextsLiveInAFile) {
-  const std::string path = directory_ + "/logctl/config.toml";
-  Terminal terminal(ColorChoice::kNever);
-  terminal.set_quiet();
-  const auto run = [&](ContextAction action, std::string name, std::string endpoints) {
-    return run_context(
-        terminal, path,
-        {.action = action, .name = std::move(name), .endpoints = std::move(endpoints)});
-  };
-  EXPECT_EQ(run(ContextAction::kUse, "prod", "").error().code(), Errc::kNotFound);
-  ASSERT_TRUE(run(ContextAction::kAdd, "prod", "p:1,q:2"));
-  ASSERT_TRUE(run(ContextAction::kAdd, "test", "t:1"));
-  EXPECT_EQ(load_contexts(path)->current, "prod");
-  ASSERT_TRUE(run(ContextAction::kUse, "test", ""));
-  EXPECT_EQ(load_contexts(path)->current, "test");
-  ASSERT_TRUE(run(ContextAction::kRemove, "test", ""));
-  EXPECT_EQ(load_contexts(path)->current, std::nullopt);
-  EXPECT_THAT(load_contexts(path)->by_name.at("prod").endpoints, ElementsAre("p:1", "q:2"));
-  EXPECT_FALSE(run(ContextAction::kAdd, "bad", "nowhere"));
-  EXPECT_TRUE(is_readable_by_others(path));
-  ASSERT_TRUE(replace_text_file(path, "x = 1"));
-  EXPECT_THAT(load_contexts(path).error().message(), HasSubstr(path));
 }
 
 // A crash has left a file that others can read.

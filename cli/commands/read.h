@@ -1,6 +1,6 @@
 #pragma once
 
-// The arguments of the verbs that read: `logctl read`, `tail` and `count`.
+// The flags and options of `logctl read` and `tail`. `count` and `consumers seek` share them.
 
 #include <cstdint>
 #include <optional>
@@ -8,7 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "cli/options.h"
+#include "cli/config/session.h"
+#include "cli/output/record_printer.h"
+#include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -17,6 +19,36 @@ class App;
 }
 
 namespace lignum::cli {
+
+// Options of `read` and `tail`.
+struct ReadOptions {
+  std::vector<std::string> streams;
+  TailStart start;
+  bool follow = false;
+  std::optional<TimeUs> until;
+  // Exclusive; read STREAM/SHARD only.
+  std::optional<std::uint64_t> to_offset;
+  // Print at most this many records.
+  std::optional<std::uint64_t> count_max;
+  // Of the records that exist now, print only the last ones, at most this many.
+  std::optional<std::uint64_t> last_max;
+  // Print only records that match this valid query. Empty: all.
+  std::string query;
+  // Print only records whose own time is at or after this. Does not count after a cursor.
+  std::optional<TimeUs> event_since;
+  std::optional<std::string> highlight;
+  // Also print the records around a match.
+  ContextSize context;
+  // From the newest record to the oldest. Not with follow or a cursor.
+  bool reverse = false;
+  // In the order of event times, not of appends. Not with follow, a cursor, context or to_offset;
+  // the start is not kLast.
+  bool by_event_time = false;
+  PrintOptions print;
+  std::optional<std::string> cursor_file;
+  bool show_cursor = false;
+  bool skip_gaps = false;
+};
 
 // The filters of a command line, as one query (docs/query.md).
 
@@ -71,18 +103,12 @@ struct ReadArguments {
 // kInvalidArgument names the wrong argument.
 [[nodiscard]] Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now);
 
-// The arguments of `count` as text, and their conversion to options.
-struct CountArguments {
-  // Which records to count.
-  ReadArguments records;
-  std::optional<std::string> by;
-  std::optional<std::string> of;
-  std::string output = "table";
+[[nodiscard]] Outcome run_read(Session& session, const ReadOptions& options);
 
-  // Adds `count`.
-  void declare(CLI::App& app);
-  // kInvalidArgument names the wrong argument.
-  [[nodiscard]] Result<CountOptions> options(TimeUs now) const;
-};
+// "-- 5 records of app/0 are gone (0 to 4): trimmed --"
+[[nodiscard]] std::string gap_text(const Gap& gap);
+
+// Adds to the message what the user can do.
+[[nodiscard]] Error with_advice(const Error& error);
 
 }  // namespace lignum::cli

@@ -1,13 +1,14 @@
 #pragma once
 
-// The arguments of the verbs that write: `logctl append`, `pipe` and `follow`.
+// The flags of `logctl append`, most of which `logctl follow` shares.
 
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "cli/append/append_options.h"
+#include "cli/config/session.h"
 #include "cli/input/multiline.h"
-#include "cli/options.h"
 #include "net/intake/item_reader.h"
 #include "raft/base/error.h"
 
@@ -69,22 +70,6 @@ struct AppendArguments {
 [[nodiscard]] Result<AppendOptions> resolve(const AppendArguments& arguments,
                                             JoinRule::Kind usual = JoinRule::Kind::kOff);
 
-// The arguments of `follow` as text, and their conversion to options.
-
-struct FollowArguments {
-  // The files, then the stream.
-  std::vector<std::string> words;
-  bool from_journal = false;
-  JournalOptions journal;
-  // Those that `append` has, too.
-  AppendArguments append;
-  FollowOptions options;  // those that need no conversion
-
-  // Adds the verb to `app`, which keeps references to this object.
-  void declare(CLI::App& app);
-};
-
-// kInvalidArgument names the wrong argument.
-[[nodiscard]] Result<FollowOptions> resolve(const FollowArguments& arguments);
+[[nodiscard]] Outcome run_append(Session& session, const AppendOptions& options);
 
 }  // namespace lignum::cli

@@ -1,0 +1,58 @@
+#include "cli/commands/command.h"
+
+#include <fmt/format.h>
+
+#include <expected>
+#include <functional>
+#include <utility>
+
+#include "cli/config/cluster_access.h"
+#include "cli/config/global_flags.h"
+#include "cli/config/session.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+// Adds the source of the credentials, or a next step, to a connection error.
+std::unexpected<Error> connection_error(const Error& error, const ClusterAccess& access) {
+  const Errc code = error.code();
+  if ((code == Errc::kUnauthenticated || code == Errc::kPermissionDenied) &&
+      !access.source.empty()) {
+    return fail(code, fmt::format("{} ({})", error.message(), access.source));
+  }
+  if (code != Errc::kUnavailable) return std::unexpected(error);
+  return fail(code,
+              error.message() +
+                  "; is logd running? If the cluster has other nodes, name them with --endpoints");
+}
+
+}  // namespace
+
+Result<void> load_access(Runtime& runtime) {
+  TRY_ASSIGN(access, choose_access(runtime.global.words, runtime.config_file));
+  if (!access.warning.empty()) runtime.terminal.status("warning: " + access.warning);
+  runtime.global.access = std::move(access);
+  return {};
+}
+
+Outcome run_with_client(Runtime& runtime, const std::function<Outcome(Session&)>& run,
+                        const std::function<void(ClientOptions&)>& configure) {
+  TRY(load_access(runtime));
+  const GlobalOptions& global = runtime.global;
+  ClientOptions options = global.access.client();
+  options.connect_timeout = global.timeout;
+  options.request_timeout = global.timeout;
+  if (configure) configure(options);
+  const auto client = runtime.connect(std::move(options));
+  if (!client) return connection_error(client.error(), global.access);
+  Session session{.client = **client,
+                  .terminal = runtime.terminal,
+                  .global = global,
+                  .interrupted = runtime.interrupted};
+  return run(session);
+}
+
+}  // namespace lignum::cli

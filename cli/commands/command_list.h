@@ -1,0 +1,36 @@
+#pragma once
+
+// The list of commands. A new command is one file in this directory and one line here.
+
+#include <memory>
+
+#include "cli/commands/command.h"
+
+namespace lignum::cli {
+
+// Applies X to the factory function of each command, in the order of `logctl --help`.
+#define LOGCTL_COMMANDS(X)  \
+  X(make_append_command)    \
+  X(make_follow_command)    \
+  X(make_read_command)      \
+  X(make_count_command)     \
+  X(make_streams_command)   \
+  X(make_consumers_command) \
+  X(make_shards_command)    \
+  X(make_stat_command)      \
+  X(make_cluster_command)   \
+  X(make_verify_command)    \
+  X(make_version_command)   \
+  X(make_context_command)   \
+  X(make_users_command)     \
+  X(make_login_command)     \
+  X(make_backup_command)    \
+  X(make_bench_command)     \
+  X(make_nodes_command)     \
+  X(make_completion_command)
+
+#define LOGCTL_DECLARE_FACTORY(factory) [[nodiscard]] std::unique_ptr<Command> factory();
+LOGCTL_COMMANDS(LOGCTL_DECLARE_FACTORY)
+#undef LOGCTL_DECLARE_FACTORY
+
+}  // namespace lignum::cli

@@ -1,0 +1,167 @@
+// `logctl count`: counts records, grouped by level, time or field.
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/commands/read.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "net/query/counting.h"
+#include "net/query/query.h"
+#include "net/reading/record_tally.h"
+#include "net/reading/search_hint.h"
+#include "net/reading/stream_choice.h"
+#include "net/text/quantity_text.h"
+#include "net/text/time_zone.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kCountHelp = R"(
+Counts the records that exist now and match the filters, which are those of 'read'.
+
+Examples:
+  logctl count app                      # one number
+  logctl count app --by level
+  logctl count app --by 1m -S 1h level:error
+  logctl count app --by host,status
+  logctl count app --by 10m,path --of duration_ms
+  logctl count app --by host -S today -g timeout -o json)";
+
+// Options of `count`.
+struct CountOptions {
+  // Which records: streams, start, until, query and skip_gaps.
+  ReadOptions records;
+  CountBy by;
+  ListFormat format = ListFormat::kTable;
+};
+
+// How often an idle count looks whether it was interrupted.
+constexpr std::chrono::milliseconds kCountWait{200};
+constexpr std::uint64_t kProgressEvery = 100'000;
+
+// Says which fields or numbers the records lack.
+void explain_counts(Session& session, const TailOptions& where, const query::Query& wanted,
+                    const CountBy& by, const RecordTally& tally) {
+  std::vector<query::AskedField> asked = wanted.asked_fields();
+  if (tally.total() > 0) {
+    std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
+  }
+  if (const auto name = tally.missing_field()) {
+    session.terminal.status(count_by_hint(session.client, where, *name, tally.other_fields()));
+  }
+  if (!by.of.empty() && tally.with_numbers() < tally.total()) {
+    session.terminal.status(fmt::format("{} of {} records have no number in '{}'",
+                                        grouped(tally.total() - tally.with_numbers()),
+                                        grouped(tally.total()), by.of));
+    if (tally.with_numbers() == 0) asked.push_back({.name = by.of, .value = {}});
+  }
+  const auto hint = search_hint(session.client, where, std::move(asked));
+  if (hint) session.terminal.status(*hint);
+}
+
+Outcome run_count(Session& session, const CountOptions& options) {
+  const ReadOptions& records = options.records;
+  const std::string since = records.event_since ? since_text(*records.event_since) : "";
+  TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
+  RecordTally tally(options.by,
+                    session.global.zone == Zone::kUtc ? TimeZone::utc() : TimeZone::local());
+  TailOptions what{.start = records.start,
+                   .until = records.until,
+                   .count = tally.request(),
+                   .skip_gaps = records.skip_gaps};
+  wanted.apply_to(what);
+  const auto named = choose_streams(session.client, records.streams, what);
+  if (!named) return std::unexpected(with_advice(named.error()));
+  const TailOptions where{.streams = what.streams, .shard = what.shard};
+  const auto opened = session.client.tail(std::move(what));
+  if (!opened) return std::unexpected(with_advice(opened.error()));
+  while (!session.interrupted.load()) {
+    const auto item = (*opened)->next(kCountWait);
+    if (!item) return std::unexpected(with_advice(item.error()));
+    if (std::holds_alternative<Tail::End>(*item)) break;
+    if (const auto* gap = std::get_if<Gap>(&*item)) {
+      session.terminal.status(gap_text(*gap));
+    }
+    const std::uint64_t before = tally.total();
+    TRY(tally.add(query::counts_in(tally.request(), *item)));
+    if (tally.total() / kProgressEvery > before / kProgressEvery) {
+      session.terminal.progress(fmt::format("{} records counted", grouped(tally.total())));
+    }
+  }
+  session.terminal.data(options.format == ListFormat::kJson ? tally.json()
+                                                            : tally.chart(session.global.zone));
+  if (!session.interrupted.load()) {
+    explain_counts(session, where, wanted, options.by, tally);
+    return ExitCode::kOk;
+  }
+  session.terminal.status("interrupted: not all records were counted");
+  return ExitCode::kInterrupted;
+}
+
+class CountCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App& verb = *app.add_subcommand("count", "Count records, by level, time or field");
+    verb.add_option("STREAM", records_.words,
+                    "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
+        ->required();
+    verb.add_option("--by", by_, "level, a duration such as 1m, a field, or several: host,status");
+    verb.add_option("--of", of_, "A field with numbers: also their sum, average and percentiles");
+    verb.add_option("-S,--since", records_.since, "Only records from this time on");
+    verb.add_option("-U,--until", records_.until, "Only records before this time");
+    records_.filters.declare(verb);
+    verb.add_flag("--skip-gaps", records_.options.skip_gaps,
+                  "Continue after records that are missing or unreadable");
+    verb.add_option("-o,--output", output_, "table or json [table]");
+    verb.footer(kCountHelp);
+  }
+
+  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs now) const override {
+    CountOptions options;
+    TRY_ASSIGN(wanted, resolve(records_, now));
+    options.records = std::move(wanted);
+    if (by_) {
+      TRY_ASSIGN(key, flag_value("--by", RecordTally::parse_by(*by_)));
+      options.by = std::move(key);
+    }
+    if (of_ && (of_->empty() || of_->contains(','))) {
+      return fail(Errc::kInvalidArgument, "--of takes the name of one field, such as duration_ms");
+    }
+    options.by.of = of_.value_or("");
+    TRY_ASSIGN(format, parse_list_format(output_));
+    options.format = format;
+    return with_client(run_count, options);
+  }
+
+ private:
+  // Which records to count.
+  ReadArguments records_;
+  std::optional<std::string> by_;
+  std::optional<std::string> of_;
+  std::string output_ = "table";
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_count_command() { return std::make_unique<CountCommand>(); }
+
+}  // namespace lignum::cli

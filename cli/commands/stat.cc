@@ -1,0 +1,220 @@
+// `logctl stat`: shows the state of one node, its groups and its disk.
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <ranges>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/text/quantity_text.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kStatHelp = R"(
+Examples:
+  logctl stat
+  logctl stat -o json | jq '.groups[] | select(.damage)'
+
+Exit code 10 means that the node is unhealthy: its disk is full or does not respond, a group is
+damaged, or the log of a group cannot grow. Index numbers are positions in a group's Raft log, not
+offsets.)";
+
+struct StatOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+namespace json = boost::json;
+
+json::array json_nodes(const std::vector<NodeId>& nodes) {
+  json::array out;
+  for (const NodeId node : nodes) out.emplace_back(node.value());
+  return out;
+}
+
+json::object json_group(const NodeGroupStat& group) {
+  json::object out;
+  out["group"] = group.group.value();
+  out["role"] = group.role;
+  out["term"] = group.term.value();
+  out["commit"] = group.commit.value();
+  out["applied"] = group.applied.value();
+  out["durable"] = group.durable.value();
+  out["log_first"] = group.first.value();
+  out["log_last"] = group.last.value();
+  out["log_bytes"] = group.log_bytes;
+  out["live_bytes"] = group.live_bytes;
+  out["disk_bytes"] = group.disk_bytes;
+  out["finder_bytes"] = group.finder_bytes;
+  out["segments"] = group.segments;
+  out["waiting_segments"] = group.waiting_segments;
+  out["shards"] = group.shards;
+  out["voters"] = json_nodes(group.voters);
+  out["learners"] = json_nodes(group.learners);
+  if (!group.damage.empty()) out["damage"] = group.damage;
+  if (!group.trouble.empty()) out["trouble"] = group.trouble;
+  return out;
+}
+
+std::string state_of(const NodeGroupStat& group) {
+  if (!group.damage.empty()) return group.damage;
+  return group.trouble.empty() ? "ok" : group.trouble;
+}
+
+// "logs: 1.2 GiB on disk, 210.0 MiB of it finders; packing saves 8.3 GiB of 9.3 GiB"
+std::string disk_line(const NodeStat& stat) {
+  NodeGroupStat all;
+  for (const NodeGroupStat& group : stat.groups) {
+    all.log_bytes += group.log_bytes;
+    all.disk_bytes += group.disk_bytes;
+    all.finder_bytes += group.finder_bytes;
+    all.waiting_segments += group.waiting_segments;
+  }
+  std::string line = fmt::format("logs: {} on disk", human_bytes(all.disk_bytes));
+  if (all.finder_bytes > 0)
+    line += fmt::format(", {} of it finders", human_bytes(all.finder_bytes));
+  const std::uint64_t saved = all.log_bytes + all.finder_bytes - all.disk_bytes;
+  if (saved > 0) {
+    line += fmt::format("; packing saves {} of {}", human_bytes(saved), human_bytes(all.log_bytes));
+  }
+  if (all.waiting_segments > 0) {
+    line += fmt::format("; {} segment{} for a free core", all.waiting_segments,
+                        all.waiting_segments == 1 ? " waits" : "s wait");
+  }
+  return line;
+}
+
+json::object json_pool(const NodePoolStat& pool) {
+  json::array largest;
+  for (const NodePoolStat::Account& account : pool.largest) {
+    json::object entry{{"account", nullptr}, {"use", account.use}, {"used", account.used}};
+    if (!account.name.empty()) entry["account"] = account.name;
+    largest.push_back(std::move(entry));
+  }
+  return {{"pool", pool.name},
+          {"size", pool.size},
+          {"used", pool.used},
+          {"waiting", pool.waiting},
+          {"waits", pool.waits},
+          {"refusals", pool.refusals},
+          {"largest", std::move(largest)}};
+}
+
+std::string pool_table(const NodeStat& stat) {
+  constexpr std::size_t kAccountsMax = 3;
+  Table table({"POOL", "SIZE", "USED", "WAITING", "WAITS", "REFUSALS", "LARGEST ACCOUNTS"});
+  for (const NodePoolStat& pool : stat.pools) {
+    const auto amount = [&pool](std::uint64_t units) {
+      return pool.in_bytes ? human_bytes(units) : std::to_string(units);
+    };
+    std::string largest;
+    for (const NodePoolStat::Account& account : pool.largest | std::views::take(kAccountsMax)) {
+      largest += fmt::format("{}{} ({}) {}", largest.empty() ? "" : ", ",
+                             account.name.empty() ? "hidden" : account.name, account.use,
+                             amount(account.used));
+    }
+    table.add({pool.name, amount(pool.size), amount(pool.used), std::to_string(pool.waiting),
+               std::to_string(pool.waits), std::to_string(pool.refusals),
+               largest.empty() ? "-" : largest});
+  }
+  return table.text();
+}
+
+json::object json_stat(const NodeStat& stat) {
+  json::object out;
+  out["cluster"] = stat.cluster_id;
+  out["node"] = stat.node.value();
+  out["version"] = stat.version;
+  out["uptime_ms"] = stat.uptime.count();
+  out["data_directory"] = stat.data_directory;
+  out["disk_free_bytes"] = stat.disk_free_bytes;
+  out["disk_full"] = stat.disk_full;
+  out["resident_bytes"] = stat.resident_bytes;
+  out["cpu_us"] = stat.cpu.count();
+  out["connections"] = stat.connections;
+  out["appended_records"] = stat.appended_records;
+  out["appended_bytes"] = stat.appended_bytes;
+  json::array pools;
+  for (const NodePoolStat& pool : stat.pools) pools.push_back(json_pool(pool));
+  out["pools"] = std::move(pools);
+  json::array groups;
+  for (const NodeGroupStat& group : stat.groups) groups.push_back(json_group(group));
+  out["groups"] = std::move(groups);
+  return out;
+}
+
+Outcome run_stat(Session& session, const StatOptions& options) {
+  TRY_ASSIGN(stat, session.client.stat());
+  bool healthy = !stat.disk_full;
+  for (const NodeGroupStat& group : stat.groups) healthy = healthy && state_of(group) == "ok";
+  const ExitCode code = healthy ? ExitCode::kOk : ExitCode::kUnhealthy;
+  if (options.format == ListFormat::kJson) {
+    session.terminal.data(json::serialize(json_stat(stat)) + "\n");
+    return code;
+  }
+  std::string out = fmt::format(
+      "node {} of cluster {}, logd {}, up {}\n"
+      "data {}, {} free{}\n"
+      "{}\n"
+      "memory {}, CPU {:.1f} s, {} connection{}\n"
+      "since start: {} records, {} appended\n\n",
+      stat.node.value(), stat.cluster_id, stat.version, human_duration(stat.uptime),
+      stat.data_directory, human_bytes(stat.disk_free_bytes),
+      stat.disk_full ? " - DISK FULL: appends are refused" : "", disk_line(stat),
+      human_bytes(stat.resident_bytes), std::chrono::duration<double>(stat.cpu).count(),
+      stat.connections, stat.connections == 1 ? "" : "s", stat.appended_records,
+      human_bytes(stat.appended_bytes));
+  Table table({"GROUP", "ROLE", "TERM", "COMMIT", "APPLIED", "LOG", "SEGMENTS", "DISK", "UNPACKED",
+               "LIVE", "SHARDS", "STATE"});
+  for (const NodeGroupStat& group : stat.groups) {
+    table.add({std::to_string(group.group.value()), group.role, std::to_string(group.term.value()),
+               std::to_string(group.commit.value()), std::to_string(group.applied.value()),
+               fmt::format("{}-{}", group.first.value(), group.last.value()),
+               std::to_string(group.segments), human_bytes(group.disk_bytes),
+               human_bytes(group.log_bytes), human_bytes(group.live_bytes),
+               std::to_string(group.shards), state_of(group)});
+  }
+  session.terminal.data(out + pool_table(stat) + "\n" + table.text());
+  return code;
+}
+
+class StatCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* stat =
+        app.add_subcommand("stat", "Show the state of a node, its groups and its disk");
+    stat->footer(kStatHelp);
+    stat->add_option("-o,--output", output_, "table or json [table]");
+  }
+
+  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+    TRY_ASSIGN(format, parse_list_format(output_));
+    return with_client(run_stat, StatOptions{.format = format});
+  }
+
+ private:
+  std::string output_ = "table";
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_stat_command() { return std::make_unique<StatCommand>(); }
+
+}  // namespace lignum::cli

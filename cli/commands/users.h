@@ -1,0 +1,13 @@
+#pragma once
+
+// Formats the access rules of a user, for `logctl users` and `logctl login`.
+
+#include <string>
+#include <vector>
+
+namespace lignum::cli {
+
+// "read app-*, web; write app". "-" if there are no rules.
+[[nodiscard]] std::string print_rules(const std::vector<AccessRule>& rules);
+
+}  // namespace lignum::cli

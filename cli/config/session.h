@@ -1,0 +1,29 @@
+#pragma once
+
+// The connected client and the process state that a running command uses.
+
+#include <atomic>
+#include <chrono>
+
+#include "cli/config/global_flags.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// What a verb needs. `interrupted` becomes true at SIGINT or SIGTERM.
+struct Session {
+  Client& client;
+  Terminal& terminal;
+  const GlobalOptions& global;
+  const std::atomic<bool>& interrupted;
+};
+
+using Outcome = Result<ExitCode>;
+
+// The deadline of appends that wait until an outage ends.
+inline constexpr std::chrono::hours kForever{24 * 36500};
+
+}  // namespace lignum::cli

@@ -1,0 +1,18 @@
+#include <gtest/gtest.h>
+
+#include "tests/cli/commands/command_fixture.h"
+
+namespace lignum::cli {
+
+namespace {
+
+TEST_F(VerbTest, CompleteListsCommandsAndStreamNames) {
+  client_.make("app");
+  client_.make("web");
+  EXPECT_EQ(logctl({"__complete", "--", "streams", "cr"}).out, "create\n");
+  EXPECT_EQ(logctl({"__complete", "--", "tail", "a"}).out, "app\n");
+}
+
+}  // namespace
+
+}  // namespace lignum::cli

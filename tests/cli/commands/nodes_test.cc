@@ -1,0 +1,16 @@
+#include <gtest/gtest.h>
+
+#include "tests/cli/commands/command_fixture.h"
+
+namespace lignum::cli {
+
+namespace {
+
+TEST_F(VerbTest, LogLevelTellsTheOldOne) {
+  EXPECT_EQ(logctl({"node", "log-level", "debug"}).err, "log level is debug (was info)\n");
+  EXPECT_EQ(client_.log_level, "debug");
+}
+
+}  // namespace
+
+}  // namespace lignum::cli

@@ -1,0 +1,27 @@
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "tests/cli/commands/command_fixture.h"
+
+namespace lignum::cli {
+
+namespace {
+
+using testing::HasSubstr;
+
+TEST_F(VerbTest, BalanceMarksAPartialPlanInEveryFormat) {
+  const std::string remark = "only the next 300 moves are listed";
+  client_.balance_state.remarks = {remark};
+  client_.balance_state.next.resize(300);
+  for (const std::string format : {"table", "json"}) {
+    EXPECT_THAT(logctl({"balance", "-o", format}).out, HasSubstr(remark));
+    EXPECT_THAT(logctl({"balance", "-o", format, "--dry-run"}).out, HasSubstr(remark));
+  }
+  EXPECT_THAT(logctl({"balance"}).out, HasSubstr("and 290 more"));
+}
+
+}  // namespace
+
+}  // namespace lignum::cli
