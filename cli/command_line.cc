@@ -69,46 +69,47 @@ class CommandTree {
     }
   }
 
-  GlobalWords global_;
+  GlobalFlags global_;
   // The object that declared each top-level command.
   std::map<const CLI::App*, std::shared_ptr<Command>> owners_;
   CLI::App app_{"Append to, read and manage the streams of a Lignum log.", "logctl"};
 };
 
-bool asks_read_to_follow(const CLI::App& app, const std::vector<std::string>& words) {
-  if (verb_place(app, words).verb->get_name() != "read") return false;
-  const auto flags_end = std::ranges::find(words, "--");
-  return std::any_of(words.begin(), flags_end,
-                     [](const std::string& word) { return word == "-f" || word == "--follow"; });
+bool asks_read_to_follow(const CLI::App& app, const std::vector<std::string>& arguments) {
+  if (find_command(app, arguments).command->get_name() != "read") return false;
+  const auto flags_end = std::ranges::find(arguments, "--");
+  return std::any_of(arguments.begin(), flags_end, [](const std::string& argument) {
+    return argument == "-f" || argument == "--follow";
+  });
 }
 
 }  // namespace
 
 Result<std::variant<CommandLine, HelpText>> parse_command_line(
-    const std::vector<std::string>& words, TimeUs now) {
-  if (words.size() >= 1 && words.front() == "__complete") {
+    const std::vector<std::string>& arguments, TimeUs now) {
+  if (arguments.size() >= 1 && arguments.front() == "__complete") {
     CommandLine line;
     // A wrong variable only means that no names are offered.
-    if (auto access = environment_access()) line.global.words = *std::move(access);
-    auto first = words.begin() + 1;
-    if (first != words.end() && *first == "--") ++first;
-    line.action = print_completions(CommandTree().app(), {first, words.end()});
+    if (auto access = environment_access()) line.global.access_flags = *std::move(access);
+    auto first = arguments.begin() + 1;
+    if (first != arguments.end() && *first == "--") ++first;
+    line.action = print_completions(CommandTree().app(), {first, arguments.end()});
     return line;
   }
-  if (!words.empty() && words.front() == "help") {
-    std::vector<std::string> asked(words.begin() + 1, words.end());
+  if (!arguments.empty() && arguments.front() == "help") {
+    std::vector<std::string> asked(arguments.begin() + 1, arguments.end());
     asked.emplace_back("--help");
     return parse_command_line(asked, now);
   }
   CommandTree tree;
   CLI::App& app = tree.app();
-  std::vector<std::string> reversed(words.rbegin(), words.rend());
+  std::vector<std::string> reversed(arguments.rbegin(), arguments.rend());
   try {
     app.parse(reversed);
   } catch (const CLI::CallForHelp&) {
-    const auto [verb, next] = verb_place(app, words);
-    if (next < words.size() && !names_of_verbs(*verb).empty()) {
-      return std::unexpected(refuse_words(app, words, ""));
+    const auto [command, next] = find_command(app, arguments);
+    if (next < arguments.size() && !command_names(*command).empty()) {
+      return std::unexpected(usage_error(app, arguments, ""));
     }
     return HelpText{.text = app.help()};
   } catch (const CLI::CallForVersion& version) {
@@ -116,20 +117,20 @@ Result<std::variant<CommandLine, HelpText>> parse_command_line(
   } catch (const CLI::CallForAllHelp&) {
     return HelpText{.text = app.help("", CLI::AppFormatMode::All)};
   } catch (const CLI::ParseError& error) {
-    if (asks_read_to_follow(app, words)) {
+    if (asks_read_to_follow(app, arguments)) {
       return fail(Errc::kInvalidArgument, "read has no --follow; use 'logctl tail -f'");
     }
-    return std::unexpected(refuse_words(app, words, error.what()));
+    return std::unexpected(usage_error(app, arguments, error.what()));
   }
   return tree.prepare(now);
 }
 
-std::vector<std::string> complete_words(const std::vector<std::string>& words) {
-  return words_at_end(CommandTree().app(), words);
+std::vector<std::string> complete_arguments(const std::vector<std::string>& arguments) {
+  return completions_at_end(CommandTree().app(), arguments);
 }
 
-NameKind name_that_follows(const std::vector<std::string>& words) {
-  return name_at_end(CommandTree().app(), words);
+NameKind name_that_follows(const std::vector<std::string>& arguments) {
+  return name_at_end(CommandTree().app(), arguments);
 }
 
 }  // namespace lignum::cli

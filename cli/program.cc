@@ -28,7 +28,7 @@ namespace lignum::cli {
 
 namespace {
 
-std::atomic<bool> interrupted{false};
+std::atomic<bool> interrupt_requested{false};
 
 // timeout(1) signals a process and then its group: what follows at once is the same request.
 constexpr std::int64_t kSameRequestMs = 200;
@@ -43,7 +43,7 @@ constexpr unsigned kWriterEndsWithinS = 10;
 
 void on_signal(int signal) {
   if (signal == SIGALRM) {
-    interrupted = true;
+    interrupt_requested = true;
     return;
   }
   if (signal == SIGTERM && outlasts_writer) ::alarm(kWriterEndsWithinS);
@@ -55,7 +55,7 @@ void on_signal(int signal) {
   if (!asked_at_ms.compare_exchange_strong(last_ms, now_ms)) return;
   if (last_ms == 0 && outlasts_writer) return;
   // The next signal ends the process at once.
-  if (interrupted.exchange(true)) std::_Exit(static_cast<int>(ExitCode::kInterrupted));
+  if (interrupt_requested.exchange(true)) std::_Exit(static_cast<int>(ExitCode::kInterrupted));
 }
 
 void catch_signals() {
@@ -95,20 +95,20 @@ std::optional<std::string> contexts_file() {
 }
 
 // Times without a zone are local. So with --utc the whole process is in UTC.
-void choose_zone(const std::vector<std::string>& words) {
-  const auto end = std::ranges::find(words, "--");
-  if (std::find(words.begin(), end, "--utc") == end) return;
+void choose_zone(const std::vector<std::string>& arguments) {
+  const auto end = std::ranges::find(arguments, "--");
+  if (std::find(arguments.begin(), end, "--utc") == end) return;
   ::setenv("TZ", "UTC0", 1);
   ::tzset();
 }
 
 }  // namespace
 
-int run_program(const std::vector<std::string>& words) {
-  choose_zone(words);
+int run_program(const std::vector<std::string>& arguments) {
+  choose_zone(arguments);
   hold_standard_descriptors();
   catch_signals();
-  auto parsed = parse_command_line(words, wall_now());
+  auto parsed = parse_command_line(arguments, wall_now());
   if (!parsed) {
     Terminal(ColorChoice::kNever).error(parsed.error().message());
     return static_cast<int>(ExitCode::kUsage);
@@ -123,7 +123,7 @@ int run_program(const std::vector<std::string>& words) {
   Runtime runtime{.terminal = terminal,
                   .global = line.global,
                   .config_file = contexts_file(),
-                  .interrupted = interrupted,
+                  .interrupted = interrupt_requested,
                   .outlasts_writer = outlasts_writer};
   const Outcome outcome = line.action(runtime);
   terminal.flush();

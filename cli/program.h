@@ -7,6 +7,6 @@
 
 namespace lignum::cli {
 
-[[nodiscard]] int run_program(const std::vector<std::string>& words);
+[[nodiscard]] int run_program(const std::vector<std::string>& arguments);
 
 }  // namespace lignum::cli

@@ -52,7 +52,7 @@ class Delivery {
   struct State {
     // Where records that positions() does not count may be. Empty before the first one is in the
     // log.
-    std::optional<LogPlace> next;
+    std::optional<ShardOffset> next;
     // The last record that was acknowledged.
     std::optional<AppendAck> last;
     std::uint64_t acknowledged = 0;
@@ -141,15 +141,15 @@ void Delivery::restart() {
 // A restore, or a recovery from a lost quorum, can take acknowledged records away. The shard then
 // refuses the producer's next batch, or a periodic check finds the anchor missing. The agent
 // connects again and rewinds the files to the last records that the log has kept.
-class Follower {
+class Agent {
  public:
   // `state` was loaded from `file`. All arguments but `state` outlive the object.
-  Follower(Session& session, const FollowOptions& options, const StateFile& file,
-           const FollowState& state);
-  Follower(const Follower&) = delete;
-  Follower& operator=(const Follower&) = delete;
+  Agent(Session& session, const FollowOptions& options, const StateFile& file,
+        const FollowState& state);
+  Agent(const Agent&) = delete;
+  Agent& operator=(const Agent&) = delete;
   // Closes the client.
-  ~Follower();
+  ~Agent();
 
   // Runs until SIGTERM or Ctrl-C, or with --once to the ends of the files.
   [[nodiscard]] Outcome run();
@@ -192,7 +192,7 @@ class Follower {
   void store();
   void store_if_due(Clock::time_point now);
   // Reports the start and the end of an outage.
-  void watch_outage(Clock::time_point now);
+  void monitor_outage(Clock::time_point now);
   void tell_waiting(std::string_view reason);
   void tell_resumed();
 
@@ -209,7 +209,7 @@ class Follower {
   // The periodic check; it uses client_.
   std::future<bool> probe_;
   Clock::time_point probe_at_;
-  std::vector<LogPlace> unsure_;
+  std::vector<ShardOffset> unsure_;
   // Until the log was asked for them.
   bool positions_lost_;
   FileSet files_;
@@ -240,12 +240,12 @@ constexpr std::chrono::milliseconds kScanEvery{100};
 constexpr std::chrono::milliseconds kRetryEvery{10};
 constexpr std::chrono::milliseconds kStoreEvery{1000};
 // Shorter interruptions, such as a change of leader, are not reported.
-constexpr std::chrono::milliseconds kOutagePatience{2000};
+constexpr std::chrono::milliseconds kOutageNoticeDelay{2000};
 // How long the last records may take after SIGTERM. Those that take longer are read again.
-constexpr std::chrono::milliseconds kShutdownPatience{5000};
+constexpr std::chrono::milliseconds kShutdownTimeout{5000};
 // How often the agent checks that the log still has its last record.
 constexpr std::chrono::milliseconds kProbeEvery{5000};
-constexpr std::size_t kReadBytes = std::size_t{256} << 10;
+constexpr std::size_t kAgentReadBytes = std::size_t{256} << 10;
 
 std::int64_t wall_ns() {
   return std::chrono::duration_cast<std::chrono::nanoseconds>(
@@ -269,11 +269,11 @@ bool has_changed(Client& client, const std::string& name, const std::string& clu
   if (stat->cluster_id != cluster) return true;
   if (!anchor) return false;
   const auto stream = client.describe_stream(name);
-  if (!stream || anchor->place.shard >= stream->shards.size()) return false;
-  const StreamDescription::Shard& shard = stream->shards[anchor->place.shard];
+  if (!stream || anchor->location.shard >= stream->shards.size()) return false;
+  const StreamDescription::Shard& shard = stream->shards[anchor->location.shard];
   // The node that has answered may be behind, so a short shard proves nothing yet.
-  if (shard.unavailable || shard.next > Offset(anchor->place.offset)) return false;
-  return check_anchor(client, *stream, cluster, *anchor) == AnchorFate::kLost;
+  if (shard.unavailable || shard.next > Offset(anchor->location.offset)) return false;
+  return check_anchor(client, *stream, cluster, *anchor) == AnchorStatus::kLost;
 }
 
 // Lets the process open as many files as it may. Returns how many log files it can have open beside
@@ -287,8 +287,8 @@ std::size_t log_files_max() {
   return limit.rlim_cur - std::min(kOthersMax, limit.rlim_cur / 2);
 }
 
-Follower::Follower(Session& session, const FollowOptions& options, const StateFile& file,
-                   const FollowState& state)
+Agent::Agent(Session& session, const FollowOptions& options, const StateFile& file,
+             const FollowState& state)
     : session_(session),
       options_(options),
       state_file_(file),
@@ -304,7 +304,7 @@ Follower::Follower(Session& session, const FollowOptions& options, const StateFi
               .open_max = log_files_max()},
              state, wall_ns(),
              [&terminal = session.terminal](const std::string& text) { terminal.status(text); }),
-      buffer_(kReadBytes, '\0'),
+      buffer_(kAgentReadBytes, '\0'),
       quiet_since_(Clock::now()) {
   if (state.anchor) anchors_.push_back(*state.anchor);
   if (positions_lost_) {
@@ -312,17 +312,18 @@ Follower::Follower(Session& session, const FollowOptions& options, const StateFi
   }
   if (!options.journal) return;
   journal_.emplace(
-      *options.journal, JournalSet::Start{.marks = state.journals, .from_end = options.from_end},
+      *options.journal,
+      JournalSet::Start{.tracked_files = state.journals, .from_end = options.from_end},
       [&terminal = session.terminal](const std::string& text) { terminal.status(text); });
 }
 
 // Outcomes still arrive otherwise, and are counted here.
-Follower::~Follower() {
+Agent::~Agent() {
   if (probe_.valid()) probe_.wait();
   client_->close();
 }
 
-Outcome Follower::run() {
+Outcome Agent::run() {
   Clock::time_point look_at;
   while (!stops()) {
     const auto now = Clock::now();
@@ -347,25 +348,25 @@ Outcome Follower::run() {
     const bool at_ends =
         !busy && records_.empty() && !files_.is_crowded() && !files_.is_undecided();
     if (failed_ || (options_.once && at_ends)) break;
-    watch_outage(now);
+    monitor_outage(now);
     store_if_due(now);
     if (!busy) pause_for(records_.empty() ? kScanEvery : kRetryEvery);
   }
   return finish();
 }
 
-void Follower::look() {
+void Agent::look() {
   files_changed_ = files_.look(wall_ns()) || files_changed_;
   if (journal_) files_changed_ = journal_->look(wall_ns()) || files_changed_;
   looked_ = true;
 }
 
-bool Follower::read(Clock::time_point now) {
+bool Agent::read(Clock::time_point now) {
   const bool in_journal = journal_ && send() && journal_->read(records_);
   return read_files(now) || in_journal;
 }
 
-Result<void> Follower::try_to_open_log() {
+Result<void> Agent::try_to_open_log() {
   auto opened = open_log();
   log_is_open_ = opened.has_value();
   if (opened) return {};
@@ -376,7 +377,7 @@ Result<void> Follower::try_to_open_log() {
   return {};
 }
 
-Result<void> Follower::open_log() {
+Result<void> Agent::open_log() {
   const AppendOptions append{.stream = options_.stream, .create = options_.create};
   Session session{.client = *client_,
                   .terminal = session_.terminal,
@@ -401,18 +402,18 @@ Result<void> Follower::open_log() {
   return {};
 }
 
-ClientOptions Follower::client_options() const {
+ClientOptions Agent::client_options() const {
   ClientOptions options = session_.global.access.client();
   options.connect_timeout = session_.global.timeout;
   options.request_timeout = session_.global.timeout;
   return options;
 }
 
-Result<std::unique_ptr<Client>> Follower::connect_reader() const {
+Result<std::unique_ptr<Client>> Agent::connect_reader() const {
   return Client::connect(client_options());
 }
 
-bool Follower::suspects_loss(Clock::time_point now) {
+bool Agent::suspects_loss(Clock::time_point now) {
   if (const std::optional<Error> failure = delivery_.state().failure) {
     const Errc code = failure->code();
     // After a restore the stream may be missing, and a batch that was under way ends as unknown.
@@ -432,7 +433,7 @@ bool Follower::suspects_loss(Clock::time_point now) {
   return false;
 }
 
-Result<void> Follower::reconnect() {
+Result<void> Agent::reconnect() {
   ClientOptions options = client_options();
   configure_follow(options_, options);
   TRY_ASSIGN(client, Client::connect(std::move(options)));
@@ -451,25 +452,25 @@ Result<void> Follower::reconnect() {
   return {};
 }
 
-void Follower::rewind(const FollowState& state) {
+void Agent::rewind(const FollowState& state) {
   records_.clear();
   std::unordered_map<std::string, std::uint64_t> positions;
-  for (const FileMark& mark : state.files) positions.emplace(mark.name, mark.position);
+  for (const TrackedFile& tracked : state.files) positions.emplace(tracked.name, tracked.position);
   files_.rewind(positions);
   if (!options_.journal) return;
   journal_.emplace(
-      *options_.journal, JournalSet::Start{.marks = state.journals},
+      *options_.journal, JournalSet::Start{.tracked_files = state.journals},
       [&terminal = session_.terminal](const std::string& text) { terminal.status(text); });
   files_changed_ = journal_->look(wall_ns()) || files_changed_;
 }
 
-Result<void> Follower::check_anchors() {
+Result<void> Agent::check_anchors() {
   TRY_ASSIGN(client, connect_reader());
   TRY_ASSIGN(stream, client->describe_stream(options_.stream));
   for (const Anchor& anchor : std::vector(anchors_)) {
     TRY_ASSIGN(fate, check_anchor(*client, stream, cluster_, anchor));
-    if (fate == AnchorFate::kLost) return resend_lost(*client, stream, anchor);
-    if (fate == AnchorFate::kPresent) continue;
+    if (fate == AnchorStatus::kLost) return resend_lost(*client, stream, anchor);
+    if (fate == AnchorStatus::kPresent) continue;
     session_.terminal.status(
         fmt::format("stream '{}' was created again, and gets only new lines; to send all lines, "
                     "stop the agent and remove the file with its positions",
@@ -482,35 +483,35 @@ Result<void> Follower::check_anchors() {
   return {};
 }
 
-Result<void> Follower::resend_lost(Client& client, const StreamDescription& stream,
-                                   const Anchor& lost) {
+Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
+                                const Anchor& lost) {
   FollowState state = snapshot();
   std::set<std::string> names;
-  for (const FileMark& mark : state.files) {
-    if (mark.position > mark.start) names.insert(mark.name);
+  for (const TrackedFile& tracked : state.files) {
+    if (tracked.position > tracked.start) names.insert(tracked.name);
   }
-  for (const JournalMark& mark : state.journals) {
-    if (mark.position > mark.start) names.insert(mark.name);
+  for (const TrackedJournal& tracked : state.journals) {
+    if (tracked.position > tracked.start) names.insert(tracked.name);
   }
   auto found = find_survivors(client, stream, lost, std::move(names));
   const bool denied = !found && found.error().code() == Errc::kPermissionDenied;
   if (!denied) TRY(found);
-  const Survivors kept = std::move(found).value_or(Survivors());
+  const SurvivingRecords kept = std::move(found).value_or(SurvivingRecords());
   std::uint64_t bytes = 0;
   std::uint64_t entries = 0;
-  for (FileMark& mark : state.files) {
+  for (TrackedFile& tracked : state.files) {
     const std::uint64_t at =
-        kept.resume_at(mark.name, {.start = mark.start,
-                                   .position = mark.position,
-                                   .active_ns = std::max(mark.found_ns, mark.written_ns)});
-    bytes += std::exchange(mark.position, at) - at;
+        kept.resume_at(tracked.name, {.start = tracked.start,
+                                      .position = tracked.position,
+                                      .active_ns = std::max(tracked.found_ns, tracked.written_ns)});
+    bytes += std::exchange(tracked.position, at) - at;
   }
-  for (JournalMark& mark : state.journals) {
-    const std::uint64_t at =
-        kept.resume_at(mark.name, {.start = mark.start,
-                                   .position = mark.position,
-                                   .active_ns = journal_ ? journal_->written_ns(mark.name) : 0});
-    entries += std::exchange(mark.position, at) - at;
+  for (TrackedJournal& tracked : state.journals) {
+    const std::uint64_t at = kept.resume_at(
+        tracked.name, {.start = tracked.start,
+                       .position = tracked.position,
+                       .active_ns = journal_ ? journal_->written_ns(tracked.name) : 0});
+    entries += std::exchange(tracked.position, at) - at;
   }
   rewind(state);
   files_.skip_sent(kept.sent);
@@ -528,7 +529,7 @@ Result<void> Follower::resend_lost(Client& client, const StreamDescription& stre
   return {};
 }
 
-Result<void> Follower::skip_sent_records() {
+Result<void> Agent::skip_sent_records() {
   TRY_ASSIGN(client, connect_reader());
   auto found = find_sent_records(*client, options_.stream, unsure_);
   if (!found && found.error().code() == Errc::kPermissionDenied) {
@@ -542,17 +543,17 @@ Result<void> Follower::skip_sent_records() {
   return {};
 }
 
-Result<void> Follower::find_lost_positions() {
+Result<void> Agent::find_lost_positions() {
   LostAgent agent{.stream = options_.stream, .has_journal = journal_.has_value()};
-  for (FileMark& mark : files_.marks([](std::uint32_t) { return std::nullopt; })) {
-    agent.paths.insert(std::move(mark.path));
+  for (TrackedFile& tracked : files_.tracked_files([](std::uint32_t) { return std::nullopt; })) {
+    agent.paths.insert(std::move(tracked.path));
   }
   for (const Field& field : options_.input.fields) {
     if (field.name == "host") agent.host = field.value;
   }
   TRY_ASSIGN(client, connect_reader());
-  TRY_ASSIGN(last, find_last_places(*client, agent));
-  for (const FileMark& mark : last.files) agent.paths.erase(mark.path);
+  TRY_ASSIGN(last, find_last_positions(*client, agent));
+  for (const TrackedFile& tracked : last.files) agent.paths.erase(tracked.path);
   files_.recall(std::move(last.files));
   files_.skip_sent(last.sent);
   if (journal_) journal_->recall(last.sent);
@@ -565,7 +566,7 @@ Result<void> Follower::find_lost_positions() {
   return {};
 }
 
-bool Follower::read_files(Clock::time_point now) {
+bool Agent::read_files(Clock::time_point now) {
   const bool looked = std::exchange(looked_, false);
   const auto take = [this] { return log_is_open_ && send(); };
   // Without room for records, files are only looked at.
@@ -575,7 +576,7 @@ bool Follower::read_files(Clock::time_point now) {
   return progress.busy;
 }
 
-bool Follower::send() {
+bool Agent::send() {
   while (!records_.empty()) {
     const FollowedRecord& next = records_.front();
     const Delivery::Sent sent{
@@ -594,10 +595,10 @@ bool Follower::send() {
   return true;
 }
 
-Outcome Follower::finish() {
+Outcome Agent::finish() {
   files_.end_records({.last_line = options_.once}, records_);
   if (journal_) journal_->end_records(records_);
-  const auto until = Clock::now() + kShutdownPatience;
+  const auto until = Clock::now() + kShutdownTimeout;
   bool done = !log_is_open_;
   while (!done && (options_.once || Clock::now() < until)) {
     // Without once, the last records have a limited time.
@@ -618,18 +619,19 @@ Outcome Follower::finish() {
   return options_.once && files_.has_unread() ? ExitCode::kLocal : ExitCode::kOk;
 }
 
-FollowState Follower::snapshot() {
+FollowState Agent::snapshot() {
   const Delivery::State state = delivery_.state();
   const Delivery::Positions positions = delivery_.positions();
-  FollowState now{
-      .files = files_.marks(position_in(positions)), .unsure = unsure_, .looked_ns = wall_ns()};
-  if (journal_) now.journals = journal_->marks(position_in(positions));
+  FollowState now{.files = files_.tracked_files(position_in(positions)),
+                  .unsure = unsure_,
+                  .looked_ns = wall_ns()};
+  if (journal_) now.journals = journal_->tracked_files(position_in(positions));
   if (state.next && !unsure_.empty()) now.unsure = {*state.next};
   // Read after the positions, so that it covers every record that they count.
   if (const std::optional<AppendAck> last = delivery_.state().last) {
     now.anchor = {.cluster = cluster_,
                   .stream = last->stream.value(),
-                  .place = {.shard = last->shard.value(), .offset = last->offset.value()},
+                  .location = {.shard = last->shard.value(), .offset = last->offset.value()},
                   .time_us = last->append_time};
   } else if (!anchors_.empty()) {
     now.anchor = anchors_.back();
@@ -637,7 +639,7 @@ FollowState Follower::snapshot() {
   return now;
 }
 
-void Follower::store() {
+void Agent::store() {
   if (positions_lost_) return;
   stored_acknowledged_ = delivery_.state().acknowledged;
   const FollowState stored = snapshot();
@@ -651,7 +653,7 @@ void Follower::store() {
   store_failed_ = !done;
 }
 
-void Follower::close_quiet_files(Clock::time_point now) {
+void Agent::close_quiet_files(Clock::time_point now) {
   // Their last lines may have no newline.
   if (options_.once && files_.is_crowded()) files_.end_records({.last_line = true}, records_);
   const Delivery::Positions positions = delivery_.positions();
@@ -660,13 +662,13 @@ void Follower::close_quiet_files(Clock::time_point now) {
   }
 }
 
-void Follower::store_if_due(Clock::time_point now) {
+void Agent::store_if_due(Clock::time_point now) {
   const bool is_due = now - stored_at_ >= kStoreEvery;
   if (is_due || files_.is_crowded()) close_quiet_files(now);
   if (is_due && (delivery_.state().acknowledged != stored_acknowledged_ || store_failed_)) store();
 }
 
-void Follower::watch_outage(Clock::time_point now) {
+void Agent::monitor_outage(Clock::time_point now) {
   const Delivery::State state = delivery_.state();
   const bool advances = state.acknowledged != last_acknowledged_;
   if (advances) tell_resumed();
@@ -675,17 +677,17 @@ void Follower::watch_outage(Clock::time_point now) {
     quiet_since_ = now;
     return;
   }
-  if (waiting_ || now - quiet_since_ < kOutagePatience) return;
-  if (const auto trouble = client_->append_trouble()) tell_waiting(trouble->message());
+  if (waiting_ || now - quiet_since_ < kOutageNoticeDelay) return;
+  if (const auto append_error = client_->append_trouble()) tell_waiting(append_error->message());
 }
 
-void Follower::tell_waiting(std::string_view reason) {
+void Agent::tell_waiting(std::string_view reason) {
   if (!std::exchange(waiting_, true)) {
     session_.terminal.status(fmt::format("follow waits, and keeps the files open: {}", reason));
   }
 }
 
-void Follower::tell_resumed() {
+void Agent::tell_resumed() {
   if (std::exchange(waiting_, false)) session_.terminal.status("records are appended again");
 }
 
@@ -716,7 +718,7 @@ Outcome run_follow(Session& session, const FollowOptions& options) {
   }
   TRY_ASSIGN(file, StateFile::open(std::move(path)));
   TRY_ASSIGN(state, file.load());
-  return Follower(session, options, file, state).run();
+  return Agent(session, options, file, state).run();
 }
 
 }  // namespace lignum::cli

@@ -25,7 +25,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::string_view kAnyFolders = "/**";
+constexpr std::string_view kAnyDirectories = "/**";
 
 // The path as a pattern that finds nothing else.
 std::string literal(std::string_view path) {
@@ -38,12 +38,12 @@ std::string literal(std::string_view path) {
 }
 
 // Where "/**" stands as a whole part of the path.
-std::size_t find_any_folders(std::string_view pattern) {
-  std::size_t at = pattern.find(kAnyFolders);
+std::size_t find_any_directories(std::string_view pattern) {
+  std::size_t at = pattern.find(kAnyDirectories);
   while (at != std::string_view::npos) {
-    const std::size_t end = at + kAnyFolders.size();
+    const std::size_t end = at + kAnyDirectories.size();
     if (end == pattern.size() || pattern[end] == '/') break;
-    at = pattern.find(kAnyFolders, end);
+    at = pattern.find(kAnyDirectories, end);
   }
   return at;
 }
@@ -60,29 +60,29 @@ void find(const std::string& pattern, std::vector<std::string>& paths) {
 
 std::vector<std::string> find_files(const std::string& pattern) {
   std::vector<std::string> paths;
-  const std::size_t at = find_any_folders(pattern);
+  const std::size_t at = find_any_directories(pattern);
   if (at == std::string::npos) {
     find(pattern, paths);
     return paths;
   }
-  std::string rest = pattern.substr(at + kAnyFolders.size());
+  std::string rest = pattern.substr(at + kAnyDirectories.size());
   if (rest.empty()) rest = "/*";
-  std::vector<std::string> folders;
-  find(pattern.substr(0, at) + "/", folders);
-  for (std::size_t i = 0; i < folders.size(); ++i) {
+  std::vector<std::string> directories;
+  find(pattern.substr(0, at) + "/", directories);
+  for (std::size_t i = 0; i < directories.size(); ++i) {
     std::error_code error;
     // Links to folders are not followed: they may lead back.
-    for (fs::directory_iterator next(folders[i], error), end; !error && next != end;
+    for (fs::directory_iterator next(directories[i], error), end; !error && next != end;
          next.increment(error)) {
       const fs::path& path = next->path();
       std::error_code ignored;
       if (next->is_symlink(ignored) || !next->is_directory(ignored)) continue;
-      if (!path.filename().native().starts_with('.')) folders.push_back(path);
+      if (!path.filename().native().starts_with('.')) directories.push_back(path);
     }
   }
-  std::ranges::sort(folders);
-  for (const std::string& folder : folders) {
-    const std::string_view name(folder);
+  std::ranges::sort(directories);
+  for (const std::string& directory : directories) {
+    const std::string_view name(directory);
     const std::string in = literal(name.substr(0, name.size() - (name.ends_with('/') ? 1 : 0)));
     for (std::string& path : find_files(in + rest)) paths.push_back(std::move(path));
   }
@@ -101,7 +101,7 @@ namespace fs = std::filesystem;
 
 // A rotation renames a few files. A folder that changes all the time is taken as it is.
 constexpr int kAttemptsMax = 20;
-constexpr std::size_t kFoldersMax = 1000;
+constexpr std::size_t kDirectoriesMax = 1000;
 // Two changes within one tick of the kernel's clock leave the same time on a folder.
 constexpr std::chrono::milliseconds kTick{10};
 
@@ -161,54 +161,57 @@ std::vector<std::string> paths_before_rotation(const fs::path& rotated) {
   return paths;
 }
 
-Folders::Folder& Folders::list(const fs::path& path) {
-  if (folders_.size() >= kFoldersMax) folders_.clear();
-  Folder& folder = folders_[path];
+DirectoryWatcher::Listing& DirectoryWatcher::list(const fs::path& path) {
+  if (directories_.size() >= kDirectoriesMax) directories_.clear();
+  Listing& directory = directories_[path];
   std::error_code error;
   const auto changed_at = fs::last_write_time(path, error);
-  if (!folder.stale && folder.changed_at == changed_at) return folder;
-  folder = {.changed_at = changed_at, .names = {}, .numbers = {}, .stale = false};
-  if (error) return folder;
+  if (!directory.stale && directory.changed_at == changed_at) return directory;
+  directory = {.changed_at = changed_at, .names = {}, .numbers = {}, .stale = false};
+  if (error) return directory;
   for (fs::directory_iterator at(path, error), end; !error && at != end; at.increment(error)) {
-    folder.names.push_back(at->path().filename());
+    directory.names.push_back(at->path().filename());
   }
-  std::ranges::sort(folder.names);
-  folder.stale = fs::file_time_type::clock::now() - changed_at < kTick;
-  return folder;
+  std::ranges::sort(directory.names);
+  directory.stale = fs::file_time_type::clock::now() - changed_at < kTick;
+  return directory;
 }
 
-bool Folders::is_current(const fs::path& path, const Folder& folder) {
+bool DirectoryWatcher::is_current(const fs::path& path, const Listing& directory) {
   std::error_code error;
-  return !folder.stale && fs::last_write_time(path, error) == folder.changed_at;
+  return !directory.stale && fs::last_write_time(path, error) == directory.changed_at;
 }
 
-bool Folders::open_rotated(const fs::path& path, const IsWanted& is_wanted,
-                           std::vector<Found>& found) {
-  const Folder& folder = list(path.parent_path());
+bool DirectoryWatcher::open_rotated(const fs::path& path, const IsWanted& is_wanted,
+                                    std::vector<Found>& found) {
+  const Listing& directory = list(path.parent_path());
   const std::string stem = path.stem();
   found.clear();
-  for (auto name = std::ranges::lower_bound(folder.names, stem);
-       name != folder.names.end() && name->starts_with(stem); ++name) {
+  for (auto name = std::ranges::lower_bound(directory.names, stem);
+       name != directory.names.end() && name->starts_with(stem); ++name) {
     fs::path other = path.parent_path() / *name;
     if (!is_rotated_name(path, other) || is_compressed(*name)) continue;
-    const auto facts = facts_of(other);
-    if (!facts || !is_wanted(*facts)) continue;
+    const auto file_stat = stat_path(other);
+    if (!file_stat || !is_wanted(*file_stat)) continue;
     // A rotation may have renamed it since it was opened under the name before.
-    const auto is_same = [&](const Found& earlier) { return earlier.facts.id == facts->id; };
+    const auto is_same = [&](const Found& earlier) {
+      return earlier.file_stat.id == file_stat->id;
+    };
     if (std::ranges::any_of(found, is_same)) continue;
     auto file = LogFile::open(other);
     if (!file) continue;
-    const FileFacts opened = file->facts();
-    if (opened.id != facts->id) return false;
+    const FileStat opened = file->file_stat();
+    if (opened.id != file_stat->id) return false;
     found.push_back({.path = std::move(other),
                      .file = *std::move(file),
-                     .facts = opened,
+                     .file_stat = opened,
                      .is_certain = name->starts_with(path.filename().native())});
   }
-  return is_current(path.parent_path(), folder);
+  return is_current(path.parent_path(), directory);
 }
 
-std::vector<Folders::Found> Folders::rotated(const std::string& path, const IsWanted& is_wanted) {
+std::vector<DirectoryWatcher::Found> DirectoryWatcher::rotated(const std::string& path,
+                                                               const IsWanted& is_wanted) {
   const fs::path real = real_path(path);
   std::vector<Found> found;
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
@@ -218,27 +221,29 @@ std::vector<Folders::Found> Folders::rotated(const std::string& path, const IsWa
   return found;
 }
 
-void Folders::number(const fs::path& path, Folder& folder) {
-  for (const std::string& name : folder.names) {
-    if (const auto facts = facts_of(path / name)) folder.numbers[facts->id.inode] = name;
+void DirectoryWatcher::number(const fs::path& path, Listing& directory) {
+  for (const std::string& name : directory.names) {
+    if (const auto file_stat = stat_path(path / name))
+      directory.numbers[file_stat->id.inode] = name;
   }
 }
 
-std::optional<Folders::Found> Folders::numbered(const std::string& path, const FileId& id) {
+std::optional<DirectoryWatcher::Found> DirectoryWatcher::numbered(const std::string& path,
+                                                                  const FileId& id) {
   const fs::path parent = real_path(path).parent_path();
   for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
-    Folder& folder = list(parent);
-    if (folder.numbers.empty()) number(parent, folder);
-    const auto name = folder.numbers.find(id.inode);
-    if (name != folder.numbers.end()) {
+    Listing& directory = list(parent);
+    if (directory.numbers.empty()) number(parent, directory);
+    const auto name = directory.numbers.find(id.inode);
+    if (name != directory.numbers.end()) {
       fs::path other = parent / name->second;
       auto file = LogFile::open(other);
-      const FileFacts facts = file ? file->facts() : FileFacts{};
-      if (file && may_be_same(facts.id, id)) {
-        return Found{.path = std::move(other), .file = *std::move(file), .facts = facts};
+      const FileStat file_stat = file ? file->file_stat() : FileStat{};
+      if (file && may_be_same(file_stat.id, id)) {
+        return Found{.path = std::move(other), .file = *std::move(file), .file_stat = file_stat};
       }
     }
-    if (is_current(parent, folder)) return std::nullopt;
+    if (is_current(parent, directory)) return std::nullopt;
     pause_for(std::chrono::milliseconds(1));
   }
   return std::nullopt;

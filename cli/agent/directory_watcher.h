@@ -40,18 +40,18 @@ namespace lignum::cli {
 //
 // A folder is listed again only after it has changed, so that thousands of logs in it need one
 // listing and not thousands. One thread uses it.
-class Folders {
+class DirectoryWatcher {
  public:
   // An open file. Its path may be that of another file by now.
   struct Found {
     std::filesystem::path path;
     LogFile file;
-    FileFacts facts;
+    FileStat file_stat;
     // Only a rotation gives such a name: app.log.1. But app.1.log may be the log of another
     // service.
     bool is_certain = false;
   };
-  using IsWanted = std::function<bool(const FileFacts& facts)>;
+  using IsWanted = std::function<bool(const FileStat& file_stat)>;
 
   // Opens the wanted files with names that a rotation of `path` gives, except for compressed ones.
   [[nodiscard]] std::vector<Found> rotated(const std::string& path, const IsWanted& is_wanted);
@@ -59,7 +59,7 @@ class Folders {
   [[nodiscard]] std::optional<Found> numbered(const std::string& path, const FileId& id);
 
  private:
-  struct Folder {
+  struct Listing {
     std::filesystem::file_time_type changed_at;
     // In alphabetical order.
     std::vector<std::string> names;
@@ -69,16 +69,16 @@ class Folders {
     bool stale = true;
   };
   // Valid until the next call.
-  Folder& list(const std::filesystem::path& path);
+  Listing& list(const std::filesystem::path& path);
   // Fills `folder.numbers`.
-  static void number(const std::filesystem::path& path, Folder& folder);
+  static void number(const std::filesystem::path& path, Listing& directory);
   // False if a file may have been renamed since the listing.
-  [[nodiscard]] static bool is_current(const std::filesystem::path& path, const Folder& folder);
+  [[nodiscard]] static bool is_current(const std::filesystem::path& path, const Listing& directory);
   // False if a file may have been renamed meanwhile.
   [[nodiscard]] bool open_rotated(const std::filesystem::path& path, const IsWanted& is_wanted,
                                   std::vector<Found>& found);
 
-  std::unordered_map<std::string, Folder> folders_;
+  std::unordered_map<std::string, Listing> directories_;
 };
 
 }  // namespace lignum::cli

@@ -45,8 +45,8 @@ constexpr std::chrono::seconds kTurn{2};
 constexpr std::chrono::seconds kCheckEvery{60};
 constexpr std::chrono::seconds kCheckOftenEvery{2};
 
-bool has_new_lines(const FileMark& mark, const FileFacts& facts) {
-  return facts.bytes != mark.position || facts.written_ns != mark.written_ns;
+bool has_new_lines(const TrackedFile& tracked, const FileStat& file_stat) {
+  return file_stat.bytes != tracked.position || file_stat.written_ns != tracked.written_ns;
 }
 
 // A renamed file that was written before that is not opened at a start.
@@ -62,8 +62,8 @@ std::string random_name() {
 }
 
 // When a copy had all its content.
-std::int64_t finished_ns(const FileFacts& facts) {
-  return std::max(facts.born_ns, facts.written_ns);
+std::int64_t finished_ns(const FileStat& file_stat) {
+  return std::max(file_stat.born_ns, file_stat.written_ns);
 }
 
 // Of the first KiB only.
@@ -76,31 +76,32 @@ FileTrace head_of(const FileTrace& trace) {
 
 }  // namespace
 
-FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns, Tell tell)
+FileSet::FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell)
     : options_(std::move(options)),
-      tell_(std::move(tell)),
+      notify_(std::move(tell)),
       first_look_ns_(state.looked_ns == 0 ? now_ns : state.looked_ns),
       now_ns_(now_ns) {
   load(state.files);
 }
 
-void FileSet::load(std::vector<FileMark> marks) {
+void FileSet::load(std::vector<TrackedFile> tracked_files) {
   // All of them are known before the first one is looked for: none is mistaken for a copy.
   std::unordered_map<std::string, std::int64_t> last_seen;
-  for (FileMark& mark : marks) {
-    if (mark.id.born_ns == 0) {
+  for (TrackedFile& tracked : tracked_files) {
+    if (tracked.id.born_ns == 0) {
       // An older version did not store the time.
-      if (const auto found = folders_.numbered(mark.path, mark.id)) mark.id = found->facts.id;
+      if (const auto found = directories_.numbered(tracked.path, tracked.id))
+        tracked.id = found->file_stat.id;
     }
-    closed_.insert_or_assign(mark.id, mark);
-    const auto [seen, is_first] = last_seen.try_emplace(mark.path, mark.seen_ns);
-    if (!is_first && seen->second > mark.seen_ns) continue;
-    seen->second = mark.seen_ns;
-    paths_[mark.path].last = mark.id;
+    closed_.insert_or_assign(tracked.id, tracked);
+    const auto [seen, is_first] = last_seen.try_emplace(tracked.path, tracked.seen_ns);
+    if (!is_first && seen->second > tracked.seen_ns) continue;
+    seen->second = tracked.seen_ns;
+    paths_[tracked.path].last = tracked.id;
   }
-  for (FileMark& mark : marks) {
-    closed_.erase(mark.id);
-    reopen(std::move(mark));
+  for (TrackedFile& tracked : tracked_files) {
+    closed_.erase(tracked.id);
+    reopen(std::move(tracked));
   }
 }
 
@@ -129,7 +130,7 @@ std::vector<std::string> FileSet::find_all() {
   for (const std::string& pattern : options_.patterns) {
     std::vector<std::string> found = find_files(pattern);
     // Its name may have a character that means something in a pattern.
-    if (found.empty() && facts_of(pattern)) found.push_back(pattern);
+    if (found.empty() && stat_path(pattern)) found.push_back(pattern);
     if (found.empty()) {
       tell_unread(options_.once
                       ? fmt::format("there is no file '{}'", pattern)
@@ -151,16 +152,16 @@ std::vector<std::string> FileSet::find_all() {
 }
 
 void FileSet::visit(const std::string& path) {
-  const auto facts = facts_of(path);
-  if (!facts) return;
-  if (const auto open = open_.find(facts->id); open != open_.end()) {
+  const auto file_stat = stat_path(path);
+  if (!file_stat) return;
+  if (const auto open = open_.find(file_stat->id); open != open_.end()) {
     open->second->is_listed = true;
-    if (open->second->mark().path == path) open->second->set_seen(now_ns_);
+    if (open->second->tracked().path == path) open->second->set_seen(now_ns_);
     return;
   }
-  const auto closed = closed_.find(facts->id);
-  if (closed != closed_.end()) listed_.insert(facts->id);
-  if (closed != closed_.end() && !has_new_lines(closed->second, *facts)) {
+  const auto closed = closed_.find(file_stat->id);
+  if (closed != closed_.end()) listed_.insert(file_stat->id);
+  if (closed != closed_.end() && !has_new_lines(closed->second, *file_stat)) {
     closed->second.seen_ns = now_ns_;
     return;
   }
@@ -170,14 +171,14 @@ void FileSet::visit(const std::string& path) {
     return;
   }
   if (closed != closed_.end()) {
-    FileMark mark = std::move(closed->second);
+    TrackedFile tracked = std::move(closed->second);
     closed_.erase(closed);
-    reopen(std::move(mark));
-    if (open_.contains(facts->id)) return;
+    reopen(std::move(tracked));
+    if (open_.contains(file_stat->id)) return;
   }
   auto file = open(path);
   // It was renamed in this moment: the next look finds both.
-  if (!file || file->facts().id != facts->id) return;
+  if (!file || file->file_stat().id != file_stat->id) return;
   if (!is_copy(path, *file)) arrive(path, *std::move(file));
 }
 
@@ -208,10 +209,10 @@ FileSet::Progress FileSet::read_path(PathFiles& at, std::span<char> buffer, Cloc
   for (std::size_t i = 0; i < at.files.size(); ++i) {
     FollowedFile& file = *at.files[i];
     if (file.begins()) {
-      const FileMark mark = file.mark();
+      const TrackedFile tracked = file.tracked();
       tell_if_foreign(file);
-      const std::size_t missed = add_missed(mark.path, i, mark.seen_ns, &file.file());
-      if (missed > 0 || mark.trace.end > 0) return {.busy = true, .added = true};
+      const std::size_t missed = add_missed(tracked.path, i, tracked.seen_ns, &file.file());
+      if (missed > 0 || tracked.trace.end > 0) return {.busy = true, .added = true};
     }
     const bool rests = crowded_ && file.age(now) > kTurn;
     const auto got = file.read(rests ? std::span<char>() : buffer, now, records);
@@ -243,7 +244,7 @@ void FileSet::end_records(FollowedFile::Ending ending, std::deque<FollowedRecord
 bool FileSet::is_closable(const FollowedFile& file, std::size_t newer, Clock::time_point now,
                           const PositionOf& position_of) const {
   if (file.is_listed && !crowded_) return false;
-  const std::uint64_t in_log = position_of(file.number()).value_or(file.mark().position);
+  const std::uint64_t in_log = position_of(file.number()).value_or(file.tracked().position);
   if (in_log != file.records_to()) return false;
   if (!file.at_end()) return file.is_listed && file.age(now) > kTurn;
   const auto quiet = now - file.grown_at();
@@ -264,12 +265,12 @@ std::vector<std::uint32_t> FileSet::close_quiet(Clock::time_point now,
         ++i;
         continue;
       }
-      FileMark mark = file.mark();
-      mark.position = file.at_end() ? file.read_to() : file.records_to();
+      TrackedFile tracked = file.tracked();
+      tracked.position = file.at_end() ? file.read_to() : file.records_to();
       numbers.push_back(file.number());
-      open_.erase(mark.id);
+      open_.erase(tracked.id);
       at.files.erase(at.files.begin() + static_cast<std::ptrdiff_t>(i));
-      closed_.insert_or_assign(mark.id, std::move(mark));
+      closed_.insert_or_assign(tracked.id, std::move(tracked));
     }
   }
   if (now - checked_at_ >= (crowded_ ? kCheckOftenEvery : kCheckEvery)) {
@@ -282,26 +283,26 @@ std::vector<std::uint32_t> FileSet::close_quiet(Clock::time_point now,
 void FileSet::check_closed(const FileId& id) {
   const auto closed = closed_.find(id);
   if (closed == closed_.end()) return;
-  FileMark mark = closed->second;
-  const auto found = folders_.numbered(mark.path, id);
-  const bool is_last = paths_[mark.path].last == id;
-  if (found && found->facts.bytes > mark.position) {
+  TrackedFile tracked = closed->second;
+  const auto found = directories_.numbered(tracked.path, id);
+  const bool is_last = paths_[tracked.path].last == id;
+  if (found && found->file_stat.bytes > tracked.position) {
     if (has_room()) {
       closed_.erase(closed);
-      reopen(std::move(mark));
+      reopen(std::move(tracked));
     } else {
       crowded_ = true;
       // The next look comes back to it.
       listed_.insert(id);
     }
-  } else if ((!found && !is_last) || now_ns_ - mark.seen_ns > kRememberedNs) {
+  } else if ((!found && !is_last) || now_ns_ - tracked.seen_ns > kRememberedNs) {
     closed_.erase(closed);
   }
 }
 
 void FileSet::check_all_closed() {
   std::vector<FileId> ids;
-  for (const auto& [id, mark] : closed_) {
+  for (const auto& [id, tracked] : closed_) {
     // visit() looks at the others.
     if (!listed_.contains(id)) ids.push_back(id);
   }
@@ -312,172 +313,174 @@ void FileSet::check_all_closed() {
   });
 }
 
-std::vector<FileMark> FileSet::marks(const PositionOf& position_of) const {
-  std::vector<FileMark> marks;
-  marks.reserve(closed_.size() + open_.size());
-  for (const auto& [id, mark] : closed_) marks.push_back(mark);
+std::vector<TrackedFile> FileSet::tracked_files(const PositionOf& position_of) const {
+  std::vector<TrackedFile> tracked_files;
+  tracked_files.reserve(closed_.size() + open_.size());
+  for (const auto& [id, tracked] : closed_) tracked_files.push_back(tracked);
   for (const auto& [path, at] : paths_) {
     for (const auto& file : at.files) {
-      marks.push_back(file->mark());
-      marks.back().position = position_of(file->number()).value_or(file->mark().position);
+      tracked_files.push_back(file->tracked());
+      tracked_files.back().position =
+          position_of(file->number()).value_or(file->tracked().position);
     }
   }
-  return marks;
+  return tracked_files;
 }
 
-void FileSet::recall(std::vector<FileMark> marks) {
+void FileSet::recall(std::vector<TrackedFile> tracked_files) {
   open_.clear();
   closed_.clear();
   truncated_.clear();
   paths_.clear();
-  load(std::move(marks));
+  load(std::move(tracked_files));
   static_cast<void>(look(now_ns_));
 }
 
 void FileSet::rewind(const std::unordered_map<std::string, std::uint64_t>& positions) {
-  const auto rewound = [&positions](FileMark mark) {
-    const auto found = positions.find(mark.name);
-    if (found != positions.end()) mark.position = found->second;
-    return mark;
+  const auto rewound = [&positions](TrackedFile tracked) {
+    const auto found = positions.find(tracked.name);
+    if (found != positions.end()) tracked.position = found->second;
+    return tracked;
   };
   for (auto& [path, at] : paths_) {
     for (std::unique_ptr<FollowedFile>& file : at.files) {
-      auto again = std::make_unique<FollowedFile>(file->number(), rewound(file->mark()),
+      auto again = std::make_unique<FollowedFile>(file->number(), rewound(file->tracked()),
                                                   file->take_file(), options_.input, options_.rule);
       again->is_listed = file->is_listed;
-      open_.insert_or_assign(again->mark().id, again.get());
+      open_.insert_or_assign(again->tracked().id, again.get());
       file = std::move(again);
     }
   }
-  std::vector<FileMark> closed;
-  for (const auto& [id, mark] : closed_) {
-    if (FileMark again = rewound(mark); again.position < mark.position)
+  std::vector<TrackedFile> closed;
+  for (const auto& [id, tracked] : closed_) {
+    if (TrackedFile again = rewound(tracked); again.position < tracked.position)
       closed.push_back(std::move(again));
   }
-  for (FileMark& mark : closed) {
-    PathFiles& at = paths_[mark.path];
-    closed_.erase(mark.id);
-    reopen(std::move(mark));
+  for (TrackedFile& tracked : closed) {
+    PathFiles& at = paths_[tracked.path];
+    closed_.erase(tracked.id);
+    reopen(std::move(tracked));
     // Rotated files are read before their successors.
     std::ranges::sort(at.files, {}, [&at](const std::unique_ptr<FollowedFile>& file) {
-      return std::pair(file->mark().id == at.last, file->mark().written_ns);
+      return std::pair(file->tracked().id == at.last, file->tracked().written_ns);
     });
   }
 }
 
 void FileSet::skip_sent(const std::unordered_map<std::string, FilePosition>& sent) {
   for (const auto& [id, file] : open_) {
-    const auto found = sent.find(file->mark().name);
+    const auto found = sent.find(file->tracked().name);
     if (found != sent.end()) file->skip_to(found->second);
   }
-  for (auto& [id, mark] : closed_) {
-    const auto found = sent.find(mark.name);
-    if (found != sent.end()) mark.position = std::max(mark.position, found->second.position);
+  for (auto& [id, tracked] : closed_) {
+    const auto found = sent.find(tracked.name);
+    if (found != sent.end()) tracked.position = std::max(tracked.position, found->second.position);
   }
 }
 
 // How a FileSet finds the content of a file again after it was renamed, copied, truncated or
 // replaced.
 
-void FileSet::reopen(FileMark mark) {
-  auto file = find_content(mark);
+void FileSet::reopen(TrackedFile tracked) {
+  auto file = find_content(tracked);
   if (!file) {
-    truncated_.insert(mark.id);
-    if (!open_.contains(mark.id)) closed_.insert_or_assign(mark.id, std::move(mark));
+    truncated_.insert(tracked.id);
+    if (!open_.contains(tracked.id)) closed_.insert_or_assign(tracked.id, std::move(tracked));
     return;
   }
-  const FileFacts facts = file->facts();
-  const auto at_path = facts_of(mark.path);
-  const bool is_at_path = at_path && at_path->id == facts.id;
-  PathFiles& at = paths_[mark.path];
-  if (is_at_path) at.last = facts.id;
+  const FileStat file_stat = file->file_stat();
+  const auto at_path = stat_path(tracked.path);
+  const bool is_at_path = at_path && at_path->id == file_stat.id;
+  PathFiles& at = paths_[tracked.path];
+  if (is_at_path) at.last = file_stat.id;
   // The original has new content.
-  if (mark.id != facts.id) truncated_.insert(mark.id);
-  mark.id = facts.id;
-  const bool is_recent = now_ns_ - facts.written_ns < kRecentNs;
-  if (has_room() && (is_at_path || is_recent || facts.bytes > mark.position)) {
-    add(at.files.size(), std::move(mark), *std::move(file));
+  if (tracked.id != file_stat.id) truncated_.insert(tracked.id);
+  tracked.id = file_stat.id;
+  const bool is_recent = now_ns_ - file_stat.written_ns < kRecentNs;
+  if (has_room() && (is_at_path || is_recent || file_stat.bytes > tracked.position)) {
+    add(at.files.size(), std::move(tracked), *std::move(file));
   } else {
-    closed_.insert_or_assign(mark.id, std::move(mark));
+    closed_.insert_or_assign(tracked.id, std::move(tracked));
   }
 }
 
-std::optional<LogFile> FileSet::find_original(const FileMark& mark) {
+std::optional<LogFile> FileSet::find_original(const TrackedFile& tracked) {
   // The log does not know the number of a file.
-  const bool is_unknown = mark.id.device == 0;
-  const auto at_path = facts_of(mark.path);
-  if (at_path && (is_unknown || may_be_same(at_path->id, mark.id))) {
-    auto file = open(mark.path);
+  const bool is_unknown = tracked.id.device == 0;
+  const auto at_path = stat_path(tracked.path);
+  if (at_path && (is_unknown || may_be_same(at_path->id, tracked.id))) {
+    auto file = open(tracked.path);
     // Otherwise it was renamed in this moment.
-    if (file && file->facts().id == at_path->id) return file;
+    if (file && file->file_stat().id == at_path->id) return file;
   }
-  auto found = folders_.numbered(mark.path, mark.id);
+  auto found = directories_.numbered(tracked.path, tracked.id);
   // Nothing else may tell an empty file from another one with its number.
-  const bool is_certain = mark.trace.end > 0 || mark.id.born_ns != 0;
-  if (!found || (!is_certain && !is_rotated_name(mark.path, found->path))) return std::nullopt;
+  const bool is_certain = tracked.trace.end > 0 || tracked.id.born_ns != 0;
+  if (!found || (!is_certain && !is_rotated_name(tracked.path, found->path))) return std::nullopt;
   return std::move(found->file);
 }
 
-std::optional<LogFile> FileSet::find_content(FileMark& mark) {
-  auto original = find_original(mark);
+std::optional<LogFile> FileSet::find_content(TrackedFile& tracked) {
+  auto original = find_original(tracked);
   if (original) {
-    const FileFacts facts = original->facts();
-    const bool holds = facts.bytes >= mark.position && original->holds(mark.trace);
-    if (!holds || open_.contains(facts.id)) original.reset();
-    const auto at_path = facts_of(mark.path);
-    const bool is_at_path = at_path && at_path->id == facts.id;
-    if (original && (!is_at_path || facts.written_ns == mark.written_ns)) return original;
+    const FileStat file_stat = original->file_stat();
+    const bool holds = file_stat.bytes >= tracked.position && original->holds(tracked.trace);
+    if (!holds || open_.contains(file_stat.id)) original.reset();
+    const auto at_path = stat_path(tracked.path);
+    const bool is_at_path = at_path && at_path->id == file_stat.id;
+    if (original && (!is_at_path || file_stat.written_ns == tracked.written_ns)) return original;
   }
   // The file may have been truncated, and have the same first lines again.
-  auto copy = find_copy(mark, mark.position, original ? &*original : nullptr);
+  auto copy = find_copy(tracked, tracked.position, original ? &*original : nullptr);
   if (!copy) return original;
   // Or nothing happened to it, and another service began with the same lines. Both are read again.
-  if (original && !copy->is_certain && mark.trace.end < kTellingBytes) {
+  if (original && !copy->is_certain && tracked.trace.end < kTellingBytes) {
     // No content has this trace.
-    mark.trace = {.end = mark.trace.end, .head = std::nullopt, .tail = ~mark.trace.tail};
+    tracked.trace = {.end = tracked.trace.end, .head = std::nullopt, .tail = ~tracked.trace.tail};
     return std::nullopt;
   }
   return std::move(copy->file);
 }
 
-std::optional<Folders::Found> FileSet::find_copy(const FileMark& mark, std::uint64_t position,
-                                                 const LogFile* original) {
-  if (mark.trace.end == 0) return std::nullopt;
-  const std::int64_t found_ns = mark.found_ns == 0 ? mark.written_ns : mark.found_ns;
-  auto found = folders_.rotated(mark.path, [&](const FileFacts& facts) {
-    return !open_.contains(facts.id) && facts.id != mark.id &&
-           finished_ns(facts) + kClockLagNs >= found_ns;
+std::optional<DirectoryWatcher::Found> FileSet::find_copy(const TrackedFile& tracked,
+                                                          std::uint64_t position,
+                                                          const LogFile* original) {
+  if (tracked.trace.end == 0) return std::nullopt;
+  const std::int64_t found_ns = tracked.found_ns == 0 ? tracked.written_ns : tracked.found_ns;
+  auto found = directories_.rotated(tracked.path, [&](const FileStat& file_stat) {
+    return !open_.contains(file_stat.id) && file_stat.id != tracked.id &&
+           finished_ns(file_stat) + kClockLagNs >= found_ns;
   });
-  std::erase_if(found, [&](const Folders::Found& other) {
+  std::erase_if(found, [&](const DirectoryWatcher::Found& other) {
     return knows(other.file) || (original != nullptr && original->begins_with(other.file));
   });
   // Of several, the first one after the last look: later ones are copies of later content.
-  const auto order = [&](const Folders::Found& other) {
-    const std::int64_t after = finished_ns(other.facts) + kClockLagNs - mark.seen_ns;
+  const auto order = [&](const DirectoryWatcher::Found& other) {
+    const std::int64_t after = finished_ns(other.file_stat) + kClockLagNs - tracked.seen_ns;
     return std::pair(after < 0, std::abs(after));
   };
   std::ranges::sort(found, {}, order);
-  for (Folders::Found& other : found) {
-    const bool is_later = finished_ns(other.facts) + kClockLagNs >= mark.written_ns;
-    if (is_later && other.facts.bytes >= position && other.file.holds(mark.trace) &&
-        other.file.holds(mark.prefix)) {
+  for (DirectoryWatcher::Found& other : found) {
+    const bool is_later = finished_ns(other.file_stat) + kClockLagNs >= tracked.written_ns;
+    if (is_later && other.file_stat.bytes >= position && other.file.holds(tracked.trace) &&
+        other.file.holds(tracked.prefix)) {
       return std::move(other);
     }
   }
   if (original != nullptr) return std::nullopt;
   // The program wrote between the copy and the truncation, and this was seen. So the copy is older
   // than the last write.
-  for (Folders::Found& other : found) {
-    const bool is_older = finished_ns(other.facts) <= mark.written_ns;
-    if (!is_older || !other.file.holds(head_of(mark.trace))) continue;
-    if (other.facts.bytes >= position) return std::move(other);
+  for (DirectoryWatcher::Found& other : found) {
+    const bool is_older = finished_ns(other.file_stat) <= tracked.written_ns;
+    if (!is_older || !other.file.holds(head_of(tracked.trace))) continue;
+    if (other.file_stat.bytes >= position) return std::move(other);
     // Everything in it was read from the original.
-    FileMark copy = mark;
-    copy.id = other.facts.id;
-    copy.trace = other.file.trace(other.facts.bytes);
+    TrackedFile copy = tracked;
+    copy.id = other.file_stat.id;
+    copy.trace = other.file.trace(other.file_stat.bytes);
     copy.prefix = {};
-    copy.position = other.facts.bytes;
-    copy.written_ns = other.facts.written_ns;
+    copy.position = other.file_stat.bytes;
+    copy.written_ns = other.file_stat.written_ns;
     closed_.insert_or_assign(copy.id, std::move(copy));
     break;
   }
@@ -489,172 +492,176 @@ void FileSet::arrive(const std::string& path, LogFile file) {
   if (const auto closed = at.last ? closed_.find(*at.last) : closed_.end();
       closed != closed_.end()) {
     // It may have grown between its last look and its renaming.
-    FileMark mark = std::move(closed->second);
+    TrackedFile tracked = std::move(closed->second);
     closed_.erase(closed);
-    reopen(std::move(mark));
+    reopen(std::move(tracked));
   }
   if (continues_last(at, file)) return;
   const auto seen = last_seen(at);
   if (seen) add_missed(path, at.files.size(), *seen, nullptr);
-  const FileFacts facts = file.facts();
-  const bool skips = options_.from_end && !seen && facts.born_ns + kClockLagNs < first_look_ns_;
-  at.last = facts.id;
-  add_new(path, at.files.size(), skips ? facts.bytes : 0, now_ns_, std::move(file));
+  const FileStat file_stat = file.file_stat();
+  const bool skips = options_.from_end && !seen && file_stat.born_ns + kClockLagNs < first_look_ns_;
+  at.last = file_stat.id;
+  add_new(path, at.files.size(), skips ? file_stat.bytes : 0, now_ns_, std::move(file));
 }
 
 bool FileSet::continues_last(PathFiles& at, LogFile& file) {
   if (!at.last) return false;
-  const FileFacts facts = file.facts();
+  const FileStat file_stat = file.file_stat();
   if (const auto open = open_.find(*at.last); open != open_.end()) {
     FollowedFile& before = *open->second;
-    const FileFacts old = before.file().facts();
+    const FileStat old = before.file().file_stat();
     // rsync and editors write the copy first, and then put it in the place of the file. A service
     // that starts again removes its old log first.
-    const bool was_replaced = old.names == 0 && facts.id.born_ns < old.changed_ns;
+    const bool was_replaced = old.names == 0 && file_stat.id.born_ns < old.changed_ns;
     if (!was_replaced || old.bytes == 0 || !file.begins_with(before.file())) return false;
     open_.erase(open);
     before.continue_in(std::move(file));
-    open_.emplace(facts.id, &before);
-    at.last = facts.id;
+    open_.emplace(file_stat.id, &before);
+    at.last = file_stat.id;
     added_ = true;
     return true;
   }
   const auto closed = closed_.find(*at.last);
   if (closed == closed_.end()) return false;
-  FileMark mark = closed->second;
+  TrackedFile tracked = closed->second;
   // With the same number, the old file was removed first.
-  const bool is_longer = mark.trace.end > 0 && mark.id.inode != facts.id.inode &&
-                         facts.bytes >= mark.position && file.holds(mark.trace) &&
-                         file.holds(mark.prefix);
-  if (!is_longer || folders_.numbered(mark.path, mark.id)) return false;
+  const bool is_longer = tracked.trace.end > 0 && tracked.id.inode != file_stat.id.inode &&
+                         file_stat.bytes >= tracked.position && file.holds(tracked.trace) &&
+                         file.holds(tracked.prefix);
+  if (!is_longer || directories_.numbered(tracked.path, tracked.id)) return false;
   closed_.erase(closed);
-  mark.id = facts.id;
-  at.last = facts.id;
-  add(at.files.size(), std::move(mark), std::move(file));
+  tracked.id = file_stat.id;
+  at.last = file_stat.id;
+  add(at.files.size(), std::move(tracked), std::move(file));
   return true;
 }
 
-void FileSet::restart(PathFiles& at, std::size_t place, std::deque<FollowedRecord>& records) {
-  FollowedFile& file = *at.files[place];
-  const FileMark old = file.mark();
+void FileSet::restart(PathFiles& at, std::size_t index, std::deque<FollowedRecord>& records) {
+  FollowedFile& file = *at.files[index];
+  const TrackedFile old = file.tracked();
   open_.erase(old.id);
   truncated_.insert(old.id);
   if (auto copy = find_copy(old, file.read_to(), nullptr)) {
     file.continue_in(std::move(copy->file));
-    open_.emplace(file.mark().id, &file);
-    ++place;
+    open_.emplace(file.tracked().id, &file);
+    ++index;
   } else {
     tell_lost(old, file.read_to());
     file.end_record({.last_line = true}, records);
     ended_.push_back(file.number());
-    at.files.erase(at.files.begin() + static_cast<std::ptrdiff_t>(place));
+    at.files.erase(at.files.begin() + static_cast<std::ptrdiff_t>(index));
   }
   auto again = LogFile::open(old.path);
   // Otherwise another file is there by now, which look() finds.
-  const bool is_there = again && again->facts().id == old.id;
-  place += add_missed(old.path, place, old.seen_ns, is_there ? &*again : nullptr);
+  const bool is_there = again && again->file_stat().id == old.id;
+  index += add_missed(old.path, index, old.seen_ns, is_there ? &*again : nullptr);
   if (is_there && !open_.contains(old.id)) {
-    add_new(old.path, place, 0, now_ns_, *std::move(again));
+    add_new(old.path, index, 0, now_ns_, *std::move(again));
   }
 }
 
-std::size_t FileSet::add_missed(const std::string& path, std::size_t place, std::int64_t since_ns,
+std::size_t FileSet::add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
                                 const LogFile* current) {
-  const std::optional<FileFacts> now = current ? std::optional(current->facts()) : std::nullopt;
-  std::vector<Folders::Found> missed = folders_.rotated(path, [&](const FileFacts& facts) {
-    if (open_.contains(facts.id) || (now && now->id == facts.id)) return false;
-    return finished_ns(facts) + kClockLagNs >= since_ns || truncated_.contains(facts.id);
-  });
+  const std::optional<FileStat> now = current ? std::optional(current->file_stat()) : std::nullopt;
+  std::vector<DirectoryWatcher::Found> missed =
+      directories_.rotated(path, [&](const FileStat& file_stat) {
+        if (open_.contains(file_stat.id) || (now && now->id == file_stat.id)) return false;
+        return finished_ns(file_stat) + kClockLagNs >= since_ns ||
+               truncated_.contains(file_stat.id);
+      });
   const PathFiles& at = paths_[path];
-  std::erase_if(missed, [&](const Folders::Found& other) {
+  std::erase_if(missed, [&](const DirectoryWatcher::Found& other) {
     // A copy may have taken the place of an older one.
-    const bool is_new = other.facts.born_ns + kClockLagNs >= since_ns;
-    if (!is_new && !other.is_certain && !truncated_.contains(other.facts.id)) return true;
+    const bool is_new = other.file_stat.born_ns + kClockLagNs >= since_ns;
+    if (!is_new && !other.is_certain && !truncated_.contains(other.file_stat.id)) return true;
     // restart() finds the copy of a file that was truncated.
     const auto is_saved = [&](const auto& file) { return file->is_saved_in(other.file); };
     if (knows(other.file) || std::ranges::any_of(at.files, is_saved)) return true;
-    return now && now->written_ns <= finished_ns(other.facts) && current->begins_with(other.file);
+    return now && now->written_ns <= finished_ns(other.file_stat) &&
+           current->begins_with(other.file);
   });
-  std::ranges::sort(missed, {}, [](const Folders::Found& other) {
-    return std::pair(finished_ns(other.facts), other.facts.born_ns);
+  std::ranges::sort(missed, {}, [](const DirectoryWatcher::Found& other) {
+    return std::pair(finished_ns(other.file_stat), other.file_stat.born_ns);
   });
-  for (Folders::Found& other : missed) add_new(path, place++, 0, since_ns, std::move(other.file));
+  for (DirectoryWatcher::Found& other : missed)
+    add_new(path, index++, 0, since_ns, std::move(other.file));
   return missed.size();
 }
 
 bool FileSet::is_copy(const std::string& path, const LogFile& other) {
-  const FileFacts facts = other.facts();
-  const bool is_young = std::abs(now_ns_ - facts.born_ns) < kTruncatedWithinNs;
+  const FileStat file_stat = other.file_stat();
+  const bool is_young = std::abs(now_ns_ - file_stat.born_ns) < kTruncatedWithinNs;
   for (const std::string& original : paths_before_rotation(path)) {
     const auto at = paths_.find(original);
     if (at == paths_.end()) continue;
     // Two services may begin with the same lines, but not with that many.
-    const bool is_certain = path.starts_with(original) || facts.bytes >= kTellingBytes;
+    const bool is_certain = path.starts_with(original) || file_stat.bytes >= kTellingBytes;
     for (const auto& file : at->second.files) {
       if (file->is_saved_in(other)) return true;
       // What the same look finds was there before.
-      const std::int64_t found_ns = file->mark().found_ns;
-      const bool is_younger = found_ns < now_ns_ && facts.born_ns + kClockLagNs > found_ns;
+      const std::int64_t found_ns = file->tracked().found_ns;
+      const bool is_younger = found_ns < now_ns_ && file_stat.born_ns + kClockLagNs > found_ns;
       if (!is_younger || !file->file().begins_with(other)) continue;
       if (is_certain) return true;
       if (!is_young) continue;
-      undecided_ = undecided_ || facts.bytes > 0;
+      undecided_ = undecided_ || file_stat.bytes > 0;
       return true;
     }
   }
   return false;
 }
 
-void FileSet::add_new(const std::string& path, std::size_t place, std::uint64_t position,
+void FileSet::add_new(const std::string& path, std::size_t index, std::uint64_t position,
                       std::int64_t seen_ns, LogFile file) {
-  const FileFacts facts = file.facts();
-  FileMark mark{.name = random_name(),
-                .path = path,
-                .id = facts.id,
-                .trace = file.present_trace(position),
-                .position = position,
-                .found_ns = now_ns_,
-                .seen_ns = seen_ns,
-                .written_ns = facts.written_ns,
-                .start = position};
+  const FileStat file_stat = file.file_stat();
+  TrackedFile tracked{.name = random_name(),
+                      .path = path,
+                      .id = file_stat.id,
+                      .trace = file.present_trace(position),
+                      .position = position,
+                      .found_ns = now_ns_,
+                      .seen_ns = seen_ns,
+                      .written_ns = file_stat.written_ns,
+                      .start = position};
   if (has_room()) {
-    add(place, std::move(mark), std::move(file));
+    add(index, std::move(tracked), std::move(file));
   } else {
     // check_all_closed() opens it again.
-    closed_.insert_or_assign(mark.id, std::move(mark));
+    closed_.insert_or_assign(tracked.id, std::move(tracked));
   }
 }
 
-void FileSet::add(std::size_t place, FileMark mark, LogFile file) {
-  const FileId id = mark.id;
+void FileSet::add(std::size_t index, TrackedFile tracked, LogFile file) {
+  const FileId id = tracked.id;
   // It has new content.
   closed_.erase(id);
   truncated_.erase(id);
-  auto& files = paths_[mark.path].files;
+  auto& files = paths_[tracked.path].files;
   const auto added =
-      files.insert(files.begin() + static_cast<std::ptrdiff_t>(std::min(place, files.size())),
-                   std::make_unique<FollowedFile>(next_number_++, std::move(mark), std::move(file),
-                                                  options_.input, options_.rule));
+      files.insert(files.begin() + static_cast<std::ptrdiff_t>(std::min(index, files.size())),
+                   std::make_unique<FollowedFile>(next_number_++, std::move(tracked),
+                                                  std::move(file), options_.input, options_.rule));
   open_.insert_or_assign(id, added->get());
   added_ = true;
   tell_if_foreign(**added);
 }
 
 void FileSet::tell_lost() const {
-  for (const auto& [id, mark] : closed_) {
-    if (truncated_.contains(id)) tell_lost(mark, mark.position);
+  for (const auto& [id, tracked] : closed_) {
+    if (truncated_.contains(id)) tell_lost(tracked, tracked.position);
   }
 }
 
-void FileSet::tell_lost(const FileMark& mark, std::uint64_t position) const {
-  if (position >= mark.trace.end) return;
-  tell_(
+void FileSet::tell_lost(const TrackedFile& tracked, std::uint64_t position) const {
+  if (position >= tracked.trace.end) return;
+  notify_(
       fmt::format("{} bytes of '{}' were not read: it was truncated, deleted or compressed before",
-                  mark.trace.end - position, mark.path));
+                  tracked.trace.end - position, tracked.path));
 }
 
 void FileSet::tell_if_foreign(const FollowedFile& file) {
-  const std::string& path = file.mark().path;
+  const std::string& path = file.tracked().path;
   switch (file.content()) {
     case FileContent::kText:
       return;
@@ -678,25 +685,25 @@ void FileSet::tell_if_other_text(const FollowedFile& file) {
   tell_once(
       fmt::format("'{}' has text that is not UTF-8; it is stored as it is, but searches do not "
                   "find words with such letters",
-                  file.mark().path));
+                  file.tracked().path));
 }
 
 bool FileSet::knows(const LogFile& file) const {
-  const FileFacts facts = file.facts();
-  if (open_.contains(facts.id)) return true;
-  const auto closed = closed_.find(facts.id);
+  const FileStat file_stat = file.file_stat();
+  if (open_.contains(file_stat.id)) return true;
+  const auto closed = closed_.find(file_stat.id);
   if (closed == closed_.end()) return false;
-  const FileMark& mark = closed->second;
-  return facts.bytes >= mark.position && file.holds(mark.trace) &&
-         (facts.written_ns == mark.written_ns || file.holds(mark.prefix));
+  const TrackedFile& tracked = closed->second;
+  return file_stat.bytes >= tracked.position && file.holds(tracked.trace) &&
+         (file_stat.written_ns == tracked.written_ns || file.holds(tracked.prefix));
 }
 
 std::optional<std::int64_t> FileSet::last_seen(const PathFiles& at) const {
   std::optional<std::int64_t> last;
-  const auto take = [&](const FileMark& mark) {
-    last = std::max(last.value_or(mark.seen_ns), mark.seen_ns);
+  const auto take = [&](const TrackedFile& tracked) {
+    last = std::max(last.value_or(tracked.seen_ns), tracked.seen_ns);
   };
-  for (const auto& file : at.files) take(file->mark());
+  for (const auto& file : at.files) take(file->tracked());
   if (const auto closed = at.last ? closed_.find(*at.last) : closed_.end();
       closed != closed_.end()) {
     take(closed->second);
@@ -717,7 +724,7 @@ void FileSet::tell_unread(const std::string& text) {
 }
 
 void FileSet::tell_once(const std::string& text) {
-  if (told_.insert(text).second) tell_(text);
+  if (told_.insert(text).second) notify_(text);
 }
 
 }  // namespace lignum::cli

@@ -53,10 +53,10 @@ class FileSet {
     std::size_t open_max = std::numeric_limits<std::size_t>::max();
   };
   // Gets a line for each path that has no file or cannot be read.
-  using Tell = std::function<void(const std::string&)>;
+  using Notify = std::function<void(const std::string&)>;
 
-  // `state`: of the last run. `now_ns`: the wall clock, as in FileFacts.
-  FileSet(Options options, const FollowState& state, std::int64_t now_ns, Tell tell);
+  // `state`: of the last run. `now_ns`: the wall clock, as in FileStat.
+  FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell);
 
   // Looks for new and rotated files. True if one was added: its mark must be stored before its
   // records are sent, so that they are recognised after a crash.
@@ -91,15 +91,15 @@ class FileSet {
   // The next looks decide whether a new file is a copy.
   [[nodiscard]] bool is_undecided() const { return undecided_; }
   // Of all files, open or not.
-  [[nodiscard]] std::vector<FileMark> marks(const PositionOf& position_of) const;
+  [[nodiscard]] std::vector<TrackedFile> tracked_files(const PositionOf& position_of) const;
   // Only before the first read(): begins with these marks instead of those of the last run.
-  void recall(std::vector<FileMark> marks);
+  void recall(std::vector<TrackedFile> tracked_files);
   // The same: continues behind the records that an earlier run has sent. The positions are by
-  // FileMark::name.
+  // TrackedFile::name.
   void skip_sent(const std::unordered_map<std::string, FilePosition>& sent);
-  // Reads the files again from these positions, by FileMark::name, and drops what was read but is
-  // not in records yet. Open files keep their descriptors, so deleted ones are read, too. An open
-  // file without an entry returns to where its reading began.
+  // Reads the files again from these positions, by TrackedFile::name, and drops what was read but
+  // is not in records yet. Open files keep their descriptors, so deleted ones are read, too. An
+  // open file without an entry returns to where its reading began.
   void rewind(const std::unordered_map<std::string, std::uint64_t>& positions);
   // Reports files of the last run that are gone before they were read to their ends. After
   // skip_sent().
@@ -118,7 +118,7 @@ class FileSet {
     std::optional<FileId> last;
   };
 
-  void load(std::vector<FileMark> marks);
+  void load(std::vector<TrackedFile> tracked_files);
   // The files that the patterns find now.
   [[nodiscard]] std::vector<std::string> find_all();
   void visit(const std::string& path);
@@ -137,36 +137,36 @@ class FileSet {
   // Rotation handling.
 
   // Continues a file that is not open, where its content is now. Remembers it if that is nowhere.
-  void reopen(FileMark mark);
+  void reopen(TrackedFile tracked);
   // The file of a mark, at its path or renamed, whatever its content is.
-  [[nodiscard]] std::optional<LogFile> find_original(const FileMark& mark);
+  [[nodiscard]] std::optional<LogFile> find_original(const TrackedFile& tracked);
   // The content of a mark, in the same file or in a copy. If that cannot be known, the mark loses
   // its trace, so that all content is read again.
-  [[nodiscard]] std::optional<LogFile> find_content(FileMark& mark);
+  [[nodiscard]] std::optional<LogFile> find_content(TrackedFile& tracked);
   // A copy that was made before the file was truncated. Null: `original` has other content by now.
-  [[nodiscard]] std::optional<Folders::Found> find_copy(const FileMark& mark,
-                                                        std::uint64_t position,
-                                                        const LogFile* original);
+  [[nodiscard]] std::optional<DirectoryWatcher::Found> find_copy(const TrackedFile& tracked,
+                                                                 std::uint64_t position,
+                                                                 const LogFile* original);
   // An unknown file is at this path.
   void arrive(const std::string& path, LogFile file);
   // True if it is a longer copy of the file that was there, which is then continued.
   [[nodiscard]] bool continues_last(PathFiles& at, LogFile& file);
   // The file at this place was truncated. It continues in a copy, or ends: then `records` gets its
   // last record. Its path starts again in a new file.
-  void restart(PathFiles& at, std::size_t place, std::deque<FollowedRecord>& records);
+  void restart(PathFiles& at, std::size_t index, std::deque<FollowedRecord>& records);
   // Adds the files that were at this path after `since_ns`, and were rotated before a look, and
   // returns their number. `current`: the file that is there now. A copy that was made of it just
   // now is left out, because the file is about to be truncated. May be null.
-  std::size_t add_missed(const std::string& path, std::size_t place, std::int64_t since_ns,
+  std::size_t add_missed(const std::string& path, std::size_t index, std::int64_t since_ns,
                          const LogFile* current);
   // True if `other`, found at `path`, is a copy of a file that is about to be truncated, or was.
   // Then restart() finds it. With a name such as app.1.log, a short one may also be the log of
   // another service with the same lines: it is a copy only as long as the truncation may come.
   [[nodiscard]] bool is_copy(const std::string& path, const LogFile& other);
 
-  void add_new(const std::string& path, std::size_t place, std::uint64_t position,
+  void add_new(const std::string& path, std::size_t index, std::uint64_t position,
                std::int64_t seen_ns, LogFile file);
-  void add(std::size_t place, FileMark mark, LogFile file);
+  void add(std::size_t index, TrackedFile tracked, LogFile file);
   // True for a file that is followed, or was.
   [[nodiscard]] bool knows(const LogFile& file) const;
   // The last time at which a file was seen at this path.
@@ -174,18 +174,18 @@ class FileSet {
   [[nodiscard]] bool has_room() const { return open_.size() < options_.open_max; }
   // Reports the error.
   [[nodiscard]] std::optional<LogFile> open(const std::string& path);
-  void tell_lost(const FileMark& mark, std::uint64_t position) const;
+  void tell_lost(const TrackedFile& tracked, std::uint64_t position) const;
   void tell_if_foreign(const FollowedFile& file);
   void tell_if_other_text(const FollowedFile& file);
   void tell_unread(const std::string& text);
   void tell_once(const std::string& text);
 
   const Options options_;
-  const Tell tell_;
-  Folders folders_;
+  const Notify notify_;
+  DirectoryWatcher directories_;
   std::map<std::string, PathFiles> paths_;
   std::unordered_map<FileId, FollowedFile*, IdHash> open_;
-  std::unordered_map<FileId, FileMark, IdHash> closed_;
+  std::unordered_map<FileId, TrackedFile, IdHash> closed_;
   // Closed files that the patterns found at the last look.
   std::unordered_set<FileId, IdHash> listed_;
   // Files that were truncated or deleted, and may have been renamed with new content since.

@@ -14,7 +14,7 @@ namespace lignum::cli {
 // Which part of the journal of systemd `follow` reads.
 struct JournalOptions {
   // With its subfolders. Empty: the journal of this machine.
-  std::string folder;
+  std::string directory;
   // Names or patterns with *, ? and [...]. Empty: all.
   std::vector<std::string> units;
   // For the messages. A journal field gives way to a field of this name.

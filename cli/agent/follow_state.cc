@@ -76,7 +76,7 @@ class Members {
 };
 
 // Versions without "seen_bytes", "tail_hash", "read_bytes" and "read_hash" read this, too.
-json::object file_object(const FileMark& file) {
+json::object file_object(const TrackedFile& file) {
   json::object object = {{"path", file.path},
                          {"position", file.position},
                          {"name", file.name},
@@ -114,7 +114,7 @@ FilePrefix prefix_of(Members& file) {
   return {.end = file.number("read_bytes"), .hash = file.number("read_hash")};
 }
 
-FileMark mark_of(Members& file) {
+TrackedFile tracked_of(Members& file) {
   const auto number_if_there = [&](std::string_view name) {
     return file.has(name) ? file.number<std::int64_t>(name) : 0;
   };
@@ -132,7 +132,7 @@ FileMark mark_of(Members& file) {
           .start = static_cast<std::uint64_t>(number_if_there("start"))};
 }
 
-json::object journal_object(const JournalMark& journal) {
+json::object journal_object(const TrackedJournal& journal) {
   return {{"id", journal.id},
           {"position", journal.position},
           {"name", journal.name},
@@ -143,27 +143,27 @@ json::object journal_object(const JournalMark& journal) {
 json::object anchor_object(const Anchor& anchor) {
   return {{"cluster", anchor.cluster},
           {"stream", anchor.stream},
-          {"shard", anchor.place.shard},
-          {"offset", anchor.place.offset},
+          {"shard", anchor.location.shard},
+          {"offset", anchor.location.offset},
           {"time_us", anchor.time_us}};
 }
 
 Anchor anchor_of(Members& anchor) {
-  return {
-      .cluster = anchor.text("cluster"),
-      .stream = anchor.number("stream"),
-      .place = {.shard = anchor.number<std::uint32_t>("shard"), .offset = anchor.number("offset")},
-      .time_us = anchor.number<std::int64_t>("time_us")};
+  return {.cluster = anchor.text("cluster"),
+          .stream = anchor.number("stream"),
+          .location = {.shard = anchor.number<std::uint32_t>("shard"),
+                       .offset = anchor.number("offset")},
+          .time_us = anchor.number<std::int64_t>("time_us")};
 }
 
 }  // namespace
 
 std::string state_text(const FollowState& state) {
   json::array files;
-  for (const FileMark& file : state.files) files.push_back(file_object(file));
+  for (const TrackedFile& file : state.files) files.push_back(file_object(file));
   json::array unsure;
-  for (const LogPlace& place : state.unsure) {
-    unsure.push_back(json::object{{"shard", place.shard}, {"offset", place.offset}});
+  for (const ShardOffset& location : state.unsure) {
+    unsure.push_back(json::object{{"shard", location.shard}, {"offset", location.offset}});
   }
   json::object whole = {{"version", kStateVersion},
                         {"looked_ns", state.looked_ns},
@@ -171,7 +171,8 @@ std::string state_text(const FollowState& state) {
                         {"files", std::move(files)}};
   if (!state.journals.empty()) {
     json::array& journals = whole["journals"].emplace_array();
-    for (const JournalMark& journal : state.journals) journals.push_back(journal_object(journal));
+    for (const TrackedJournal& journal : state.journals)
+      journals.push_back(journal_object(journal));
   }
   if (state.anchor) whole["anchor"] = anchor_object(*state.anchor);
   return json::serialize(whole) + "\n";
@@ -190,14 +191,14 @@ Result<FollowState> parse_state(std::string_view text) {
   state.looked_ns = whole.number<std::int64_t>("looked_ns");
   bool complete = true;
   for (const json::value& value : whole.list("unsure")) {
-    Members place(value);
+    Members location(value);
     state.unsure.push_back(
-        {.shard = place.number<std::uint32_t>("shard"), .offset = place.number("offset")});
-    complete = complete && place.whole();
+        {.shard = location.number<std::uint32_t>("shard"), .offset = location.number("offset")});
+    complete = complete && location.whole();
   }
   for (const json::value& value : whole.list("files")) {
     Members file(value);
-    state.files.push_back(mark_of(file));
+    state.files.push_back(tracked_of(file));
     complete = complete && file.whole();
   }
   if (whole.has("journals")) {
@@ -222,8 +223,8 @@ Result<FollowState> parse_state(std::string_view text) {
 
 Result<StateFile> StateFile::open(std::string path) {
   std::error_code ignored;
-  const std::filesystem::path folder = std::filesystem::path(path).parent_path();
-  if (!folder.empty()) std::filesystem::create_directories(folder, ignored);
+  const std::filesystem::path directory = std::filesystem::path(path).parent_path();
+  if (!directory.empty()) std::filesystem::create_directories(directory, ignored);
   const std::string lock_path = path + ".lock";
   const int lock = ::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
   if (lock < 0) {
@@ -264,18 +265,18 @@ Result<std::string> default_state_path(std::string_view stream) {
     const char* const value = std::getenv(name);
     return value == nullptr ? std::string() : std::string(value);
   };
-  std::string folder = variable("STATE_DIRECTORY");
-  if (folder.empty() && !variable("XDG_STATE_HOME").empty()) {
-    folder = variable("XDG_STATE_HOME") + "/logctl";
+  std::string directory = variable("STATE_DIRECTORY");
+  if (directory.empty() && !variable("XDG_STATE_HOME").empty()) {
+    directory = variable("XDG_STATE_HOME") + "/logctl";
   }
-  if (folder.empty() && !variable("HOME").empty()) {
-    folder = variable("HOME") + "/.local/state/logctl";
+  if (directory.empty() && !variable("HOME").empty()) {
+    directory = variable("HOME") + "/.local/state/logctl";
   }
-  if (folder.empty()) {
+  if (directory.empty()) {
     return fail(Errc::kInvalidArgument,
                 "HOME is not set; name a file for the positions with --state");
   }
-  return fmt::format("{}/follow-{}.json", folder, stream);
+  return fmt::format("{}/follow-{}.json", directory, stream);
 }
 
 }  // namespace lignum::cli

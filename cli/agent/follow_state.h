@@ -12,7 +12,7 @@
 namespace lignum::cli {
 
 // What `logctl follow` remembers of a log file.
-struct FileMark {
+struct TrackedFile {
   // Random; names the file in its records. A file gets another one after it was truncated.
   std::string name;
   // Where it was found first. The file may have been renamed since.
@@ -33,8 +33,8 @@ struct FileMark {
 };
 
 // What it remembers of a file of the journal.
-struct JournalMark {
-  // As FileMark::name. Begins with the first digits of `id`.
+struct TrackedJournal {
+  // As TrackedFile::name. Begins with the first digits of `id`.
   std::string name;
   // JournalHeader::id.
   std::string id;
@@ -42,12 +42,12 @@ struct JournalMark {
   std::uint64_t position = 0;
   // The last time at which the file was there.
   std::int64_t seen_ns = 0;
-  // As FileMark::start.
+  // As TrackedFile::start.
   std::uint64_t start = 1;
 };
 
 // A place in the log.
-struct LogPlace {
+struct ShardOffset {
   std::uint32_t shard = 0;
   std::uint64_t offset = 0;
 };
@@ -57,18 +57,18 @@ struct Anchor {
   // NodeStat::cluster_id, and the id of the stream.
   std::string cluster;
   std::uint64_t stream = 0;
-  LogPlace place;
+  ShardOffset location;
   // The append time, in microseconds since 1970.
   std::int64_t time_us = 0;
 };
 
 // What `logctl follow` remembers between two runs.
 struct FollowState {
-  std::vector<FileMark> files;
-  std::vector<JournalMark> journals;
+  std::vector<TrackedFile> files;
+  std::vector<TrackedJournal> journals;
   // The log may have records from here on that the positions do not count yet. Empty after a run
   // that ended in order.
-  std::vector<LogPlace> unsure;
+  std::vector<ShardOffset> unsure;
   // When the files were looked at last. 0: never.
   std::int64_t looked_ns = 0;
   // Why the file with the state could not be understood. Then only the log has the positions.

@@ -66,7 +66,7 @@ LineCutter::Line LineCutter::take(std::size_t bytes, std::size_t delimiter_bytes
     text.remove_prefix(kByteOrderMark.size());
   }
   drop(bytes + delimiter_bytes);
-  piece_of_.reset();
+  chunk_of_.reset();
   return {.text = text, .begin = begin, .next = begin_};
 }
 
@@ -81,12 +81,12 @@ std::optional<LineCutter::Line> LineCutter::next() {
   // A hole may begin in the last bytes.
   searched_ = std::max(used_, end - std::min(end, kHole.size() - 1));
   if (end - used_ <= kLineBytesMax) return std::nullopt;
-  const std::uint64_t begin = piece_of_.value_or(begin_);
-  Line piece = take(utf8_boundary(buffer.substr(used_), kLineBytesMax), 0);
-  piece.next = begin;
-  piece.continues = true;
-  piece_of_ = begin;
-  return piece;
+  const std::uint64_t begin = chunk_of_.value_or(begin_);
+  Line chunk = take(utf8_boundary(buffer.substr(used_), kLineBytesMax), 0);
+  chunk.next = begin;
+  chunk.continues = true;
+  chunk_of_ = begin;
+  return chunk;
 }
 
 std::optional<LineCutter::Line> LineCutter::rest() {
@@ -126,18 +126,18 @@ std::string longest_position(std::string_view name) {
   return position_text(name, {.position = kMost - 1, .tail = 0, .ends = {kMost}});
 }
 
-intake::InputOptions with_file(intake::InputOptions input, const FileMark& mark,
+intake::InputOptions with_file(intake::InputOptions input, const TrackedFile& tracked,
                                const std::string& position) {
-  input.fields.push_back({.name = std::string(kFileField), .value = mark.path});
+  input.fields.push_back({.name = std::string(kFileField), .value = tracked.path});
   input.fields.push_back({.name = std::string(kPositionField), .value = position});
   const auto add = [&input](std::string_view name, std::string_view value) {
     if (std::ranges::find(input.fields, name, &Field::name) != input.fields.end()) return;
     input.fields.push_back({.name = std::string(name), .value = std::string(value)});
   };
-  if (const auto place = records::container_of(mark.path)) {
-    add("namespace", place->space);
-    add("pod", place->pod);
-    add("container", place->container);
+  if (const auto origin = records::container_of(tracked.path)) {
+    add("namespace", origin->space);
+    add("pod", origin->pod);
+    add("container", origin->container);
   }
   return input;
 }
@@ -165,48 +165,49 @@ std::optional<std::pair<std::string_view, FilePosition>> parse_file_position(
   return std::pair(name, found);
 }
 
-FollowedFile::FollowedFile(std::uint32_t number, FileMark mark, LogFile file,
+FollowedFile::FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file,
                            intake::InputOptions input, const JoinRule& rule)
     : number_(number),
-      mark_(std::move(mark)),
+      tracked_(std::move(tracked)),
       file_(std::move(file)),
-      reserved_position_(longest_position(mark_.name)),
-      input_(with_file(std::move(input), mark_, reserved_position_)),
-      intake_(input_, mark_.name),
-      cutter_(mark_.position, {.raw = input_.raw}),
+      reserved_position_(longest_position(tracked_.name)),
+      input_(with_file(std::move(input), tracked_, reserved_position_)),
+      intake_(input_, tracked_.name),
+      cutter_(tracked_.position, {.raw = input_.raw}),
       lines_(rule),
-      record_begin_(mark_.position),
-      seen_ns_(mark_.seen_ns),
+      record_begin_(tracked_.position),
+      seen_ns_(tracked_.seen_ns),
       grown_at_(Clock::now()),
       content_(file_.content()) {}
 
 bool FollowedFile::begins() {
-  if (mark_.trace.end > 0) return false;
-  const bool was_written = file_.facts().changed_ns + kClockLagNs >= mark_.seen_ns;
-  mark_.trace = file_.present_trace(0);
+  if (tracked_.trace.end > 0) return false;
+  const bool was_written = file_.file_stat().changed_ns + kClockLagNs >= tracked_.seen_ns;
+  tracked_.trace = file_.present_trace(0);
   content_ = file_.content();
-  return was_written || mark_.trace.end > 0;
+  return was_written || tracked_.trace.end > 0;
 }
 
-bool FollowedFile::holds_prefix(const FileFacts& facts, Clock::time_point now) {
+bool FollowedFile::holds_prefix(const FileStat& file_stat, Clock::time_point now) {
   // A quiet file is compared as a whole, one that always grows only by its trace: this reads no
   // more than a MiB per second.
   constexpr std::uint64_t kBytesPerMs = 1 << 10;
-  const std::chrono::milliseconds pause(mark_.prefix.end / kBytesPerMs);
-  if (facts.written_ns == mark_.written_ns) return true;
+  const std::chrono::milliseconds pause(tracked_.prefix.end / kBytesPerMs);
+  if (file_stat.written_ns == tracked_.written_ns) return true;
   if (compared_at_ && now - *compared_at_ < pause) return true;
   compared_at_ = now;
-  return file_.holds(mark_.prefix);
+  return file_.holds(tracked_.prefix);
 }
 
-bool FollowedFile::is_intact(const FileFacts& facts, std::size_t got, Clock::time_point now) {
+bool FollowedFile::is_intact(const FileStat& file_stat, std::size_t got, Clock::time_point now) {
   const FileTrace present = file_.present_trace(read_to() + got);
   // Looked at last: everything before is of the content that had this trace.
-  if (facts.bytes < std::max(read_to(), mark_.trace.end) || !file_.holds(mark_.trace)) return false;
-  if (!holds_prefix(facts, now)) return false;
-  if (present.end >= mark_.trace.end) mark_.trace = present;
-  mark_.written_ns = facts.written_ns;
-  mark_.seen_ns = seen_ns_;
+  if (file_stat.bytes < std::max(read_to(), tracked_.trace.end) || !file_.holds(tracked_.trace))
+    return false;
+  if (!holds_prefix(file_stat, now)) return false;
+  if (present.end >= tracked_.trace.end) tracked_.trace = present;
+  tracked_.written_ns = file_stat.written_ns;
+  tracked_.seen_ns = seen_ns_;
   return true;
 }
 
@@ -225,16 +226,16 @@ void FollowedFile::add_bytes(std::string_view bytes, Clock::time_point now,
   compared_at_ = now;
   prefix_.add_from(file_, read_to());
   prefix_.add(bytes);
-  mark_.prefix = prefix_.value();
+  tracked_.prefix = prefix_.value();
   if (read_to() == 0 && bytes.starts_with(kUtf8Mark)) {
     skip_to({.position = kUtf8Mark.size()});
     bytes.remove_prefix(kUtf8Mark.size());
   }
   cutter_.add(bytes);
   age_ = {.is_new = caught_up_at_ && now - *caught_up_at_ < kNewFor,
-          .latest = last_facts_.written_ns / kNsPerMs};
+          .latest = last_stat_.written_ns / kNsPerMs};
   add_lines(now, records);
-  if (read_to() >= last_facts_.bytes) caught_up_at_ = now;
+  if (read_to() >= last_stat_.bytes) caught_up_at_ = now;
 }
 
 FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_point now,
@@ -244,14 +245,14 @@ FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_po
     at_end_ = true;
     return Progress::kAtEnd;
   }
-  const FileFacts facts = file_.facts();
-  if (facts.bytes != last_facts_.bytes || facts.written_ns != last_facts_.written_ns) {
+  const FileStat file_stat = file_.file_stat();
+  if (file_stat.bytes != last_stat_.bytes || file_stat.written_ns != last_stat_.written_ns) {
     at_end_ = false;
   }
   if (!at_end_) {
     const std::size_t got = read_next(buffer);
-    if (!is_intact(facts, got, now)) return Progress::kReplaced;
-    last_facts_ = facts;
+    if (!is_intact(file_stat, got, now)) return Progress::kReplaced;
+    last_stat_ = file_stat;
     at_end_ = got == 0 && !buffer.empty();
     if (got > 0) {
       add_bytes({buffer.data(), got}, now, records);
@@ -260,7 +261,7 @@ FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_po
   }
   if (buffer.empty()) return Progress::kAtEnd;
   caught_up_at_ = now;
-  mark_.seen_ns = seen_ns_;
+  tracked_.seen_ns = seen_ns_;
   if (now - grown_at_ >= kLineEndsAfter) end_record({.last_line = true}, records);
   lines_.end_quiet(now);
   take_joined(records);
@@ -269,10 +270,10 @@ FollowedFile::Progress FollowedFile::read(std::span<char> buffer, Clock::time_po
 
 void FollowedFile::add_lines(Clock::time_point now, std::deque<FollowedRecord>& records) {
   while (const auto line = cutter_.next()) {
-    if (line->continues || in_pieces_) {
+    if (line->continues || in_chunks_) {
       lines_.end({.parts = true});
       take_joined(records);
-      in_pieces_ = line->continues;
+      in_chunks_ = line->continues;
       add_record({.text = line->text, .continues = line->continues, .age = age_},
                  {.position = line->next}, records);
       continue;
@@ -322,7 +323,7 @@ void FollowedFile::add_record(const intake::Item& item, const FilePosition& next
     const bool is_ahead = std::ranges::max(position.ends) > position.position;
     const auto field = std::ranges::find(record.fields, reserved_position_, &Field::value);
     CHECK(field != record.fields.end());
-    field->value = position_text(mark_.name, position);
+    field->value = position_text(tracked_.name, position);
     records.push_back({.record = std::move(record),
                        .file = number_,
                        .position = position.position,
@@ -332,25 +333,25 @@ void FollowedFile::add_record(const intake::Item& item, const FilePosition& next
 }
 
 bool FollowedFile::is_saved_in(const LogFile& other) const {
-  return mark_.trace.end > 0 && other.holds(mark_.trace) && !file_.holds(mark_.trace);
+  return tracked_.trace.end > 0 && other.holds(tracked_.trace) && !file_.holds(tracked_.trace);
 }
 
 void FollowedFile::skip_to(const FilePosition& sent) {
   for (std::size_t i = 0; i < sent.ends.size(); ++i) lines_.skip(i, sent.ends.at(i));
-  if (sent.position <= mark_.position) return;
+  if (sent.position <= tracked_.position) return;
   if (sent.tail && file_.tail_before(sent.position) != sent.tail) {
     // The content was replaced since. The next read() says so.
-    mark_.trace = {.end = sent.position, .head = std::nullopt, .tail = *sent.tail};
+    tracked_.trace = {.end = sent.position, .head = std::nullopt, .tail = *sent.tail};
   }
-  mark_.position = sent.position;
+  tracked_.position = sent.position;
   record_begin_ = sent.position;
   cutter_ = LineCutter(sent.position, {.raw = input_.raw});
 }
 
 void FollowedFile::continue_in(LogFile copy) {
-  mark_.id = copy.facts().id;
+  tracked_.id = copy.file_stat().id;
   file_ = std::move(copy);
-  last_facts_ = {};
+  last_stat_ = {};
   at_end_ = false;
 }
 

@@ -76,15 +76,15 @@ class LineCutter {
   // Where buffer_[used_] is in the file.
   std::uint64_t begin_;
   // Where the line began whose pieces were returned. Empty if it has ended.
-  std::optional<std::uint64_t> piece_of_;
+  std::optional<std::uint64_t> chunk_of_;
   bool after_nul_ = false;
 };
 
 // The fields that say where a record comes from.
 inline constexpr std::string_view kFileField = "file";
-// "NAME:POSITION/HASH": FileMark::name, where the next record begins in the file, and tail_hash()
-// of what is before it, if known. With ":OUTPUT:END", the lines of this output (RecordLines) are in
-// records up to END, too.
+// "NAME:POSITION/HASH": TrackedFile::name, where the next record begins in the file, and
+// tail_hash() of what is before it, if known. With ":OUTPUT:END", the lines of this output
+// (RecordLines) are in records up to END, too.
 using net::kPositionField;
 
 struct FilePosition {
@@ -122,14 +122,14 @@ class FollowedFile {
   static constexpr std::chrono::seconds kNewFor{5};
 
   // `mark.position`: where reading begins. `input`: without the fields of the file.
-  FollowedFile(std::uint32_t number, FileMark mark, LogFile file, intake::InputOptions input,
+  FollowedFile(std::uint32_t number, TrackedFile tracked, LogFile file, intake::InputOptions input,
                const JoinRule& rule);
   FollowedFile(const FollowedFile&) = delete;
   FollowedFile& operator=(const FollowedFile&) = delete;
 
   [[nodiscard]] std::uint32_t number() const { return number_; }
   // The position is where reading began.
-  [[nodiscard]] const FileMark& mark() const { return mark_; }
+  [[nodiscard]] const TrackedFile& tracked() const { return tracked_; }
 
   // True if a file that was empty has content, or was written since it was last seen: to be called
   // before read(). It may have had other content, so the owner looks for copies of that.
@@ -184,9 +184,9 @@ class FollowedFile {
 
  private:
   // True if the file still has the content that was seen. Remembers what there is now.
-  [[nodiscard]] bool is_intact(const FileFacts& facts, std::size_t got, Clock::time_point now);
+  [[nodiscard]] bool is_intact(const FileStat& file_stat, std::size_t got, Clock::time_point now);
   // False if the content that was read was replaced by other content with the same trace.
-  [[nodiscard]] bool holds_prefix(const FileFacts& facts, Clock::time_point now);
+  [[nodiscard]] bool holds_prefix(const FileStat& file_stat, Clock::time_point now);
   [[nodiscard]] std::size_t read_next(std::span<char> buffer) const;
   void add_bytes(std::string_view bytes, Clock::time_point now,
                  std::deque<FollowedRecord>& records);
@@ -197,7 +197,7 @@ class FollowedFile {
                   std::deque<FollowedRecord>& records);
 
   const std::uint32_t number_;
-  FileMark mark_;
+  TrackedFile tracked_;
   LogFile file_;
   // The value of kPositionField in `input_`. The longest one: records have room for the real one.
   const std::string reserved_position_;
@@ -215,8 +215,8 @@ class FollowedFile {
   // Where the record begins that is added next.
   std::uint64_t record_begin_;
   // The last line was a piece that the next one continues.
-  bool in_pieces_ = false;
-  FileFacts last_facts_;
+  bool in_chunks_ = false;
+  FileStat last_stat_;
   std::int64_t seen_ns_;
   Clock::time_point grown_at_;
   std::optional<Clock::time_point> first_read_at_;

@@ -28,18 +28,18 @@ namespace lignum::cli {
 
 namespace {
 
-std::uint64_t number_at(std::span<const char> bytes, std::size_t place) {
+std::uint64_t number_at(std::span<const char> bytes, std::size_t offset) {
   std::uint64_t number = 0;
   for (std::size_t i = sizeof(number); i > 0; --i) {
-    number = (number << 8U) | static_cast<unsigned char>(bytes[place + i - 1]);
+    number = (number << 8U) | static_cast<unsigned char>(bytes[offset + i - 1]);
   }
   return number;
 }
 
-std::string id_at(std::span<const char> bytes, std::size_t place) {
+std::string id_at(std::span<const char> bytes, std::size_t offset) {
   constexpr std::size_t kIdBytes = 16;
   std::string id;
-  for (const char byte : bytes.subspan(place, kIdBytes)) {
+  for (const char byte : bytes.subspan(offset, kIdBytes)) {
     id += fmt::format("{:02x}", static_cast<unsigned char>(byte));
   }
   return id;

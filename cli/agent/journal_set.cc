@@ -43,31 +43,32 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::array<const char*, 2> kFolders = {"/var/log/journal", "/run/log/journal"};
+constexpr std::array<const char*, 2> kDirectories = {"/var/log/journal", "/run/log/journal"};
 // FileSet numbers its files from 0.
 constexpr std::uint32_t kFirstNumber = std::uint32_t{1} << 31U;
 // What read() returns at once, so that the follower can look after other things.
 constexpr std::size_t kEntriesMax = 1000;
 constexpr std::size_t kBytesMax = std::size_t{1} << 20;
 constexpr std::int64_t kSecondNs = 1'000'000'000;
-constexpr std::int64_t kMarkKeptNs = std::int64_t{24} * 3600 * kSecondNs;
+constexpr std::int64_t kTrackedForNs = std::int64_t{24} * 3600 * kSecondNs;
 // Of a file's id in the names of its positions.
 constexpr std::size_t kIdDigits = 8;
 constexpr std::string_view kWhoMayRead =
     "run follow as root or as a member of the group systemd-journal";
 
 // journald writes to the folder of this machine. Files beside it are read by journalctl, too.
-std::vector<std::string> own_folders() {
+std::vector<std::string> local_directories() {
   sd_id128_t machine{};
-  if (::sd_id128_get_machine(&machine) < 0) return {kFolders.begin(), kFolders.end()};
+  if (::sd_id128_get_machine(&machine) < 0) return {kDirectories.begin(), kDirectories.end()};
   std::array<char, SD_ID128_STRING_MAX> text{};
-  std::vector<std::string> folders;
-  folders.reserve(2 * kFolders.size());
-  for (const char* folder : kFolders) {
-    folders.emplace_back(folder);
-    folders.push_back(fmt::format("{}/{}", folder, ::sd_id128_to_string(machine, text.data())));
+  std::vector<std::string> directories;
+  directories.reserve(2 * kDirectories.size());
+  for (const char* directory : kDirectories) {
+    directories.emplace_back(directory);
+    directories.push_back(
+        fmt::format("{}/{}", directory, ::sd_id128_to_string(machine, text.data())));
   }
-  return folders;
+  return directories;
 }
 
 // journald renames a damaged file to NAME.journal~.
@@ -82,23 +83,23 @@ bool has_old_name(const std::string& path) {
 
 bool is_volatile(const std::string& path) { return path.starts_with("/run/"); }
 
-void list_folder(const std::string& folder, int depth, std::vector<std::string>& paths) {
+void list_directory(const std::string& directory, int depth, std::vector<std::string>& paths) {
   std::error_code error;
-  for (fs::directory_iterator at(folder, error), end; !error && at != end; at.increment(error)) {
+  for (fs::directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
     std::error_code ignored;
     if (is_journal(at->path())) {
       paths.push_back(at->path());
     } else if (depth > 0 && at->is_directory(ignored)) {
-      list_folder(at->path(), depth - 1, paths);
+      list_directory(at->path(), depth - 1, paths);
     }
   }
 }
 
-std::vector<std::string> journal_paths(const std::string& folder) {
+std::vector<std::string> journal_paths(const std::string& directory) {
   std::vector<std::string> paths;
-  if (!folder.empty()) list_folder(folder, 1, paths);
-  if (folder.empty()) {
-    for (const std::string& own : own_folders()) list_folder(own, 0, paths);
+  if (!directory.empty()) list_directory(directory, 1, paths);
+  if (directory.empty()) {
+    for (const std::string& own : local_directories()) list_directory(own, 0, paths);
   }
   return paths;
 }
@@ -120,40 +121,43 @@ std::string unit_pattern(const std::string& unit) {
 }  // namespace
 
 Result<void> check_journal(const FollowOptions& options) {
-  const std::string& folder = options.journal->folder;
-  std::vector<std::string> places = folder.empty() ? own_folders() : std::vector{folder};
+  const std::string& directory = options.journal->directory;
+  std::vector<std::string> candidates =
+      directory.empty() ? local_directories() : std::vector{directory};
   std::error_code ignored;
-  std::erase_if(places, [&](const std::string& path) { return !fs::is_directory(path, ignored); });
-  if (!folder.empty() && places.empty()) {
-    if (fs::exists(folder, ignored)) {
+  std::erase_if(candidates,
+                [&](const std::string& path) { return !fs::is_directory(path, ignored); });
+  if (!directory.empty() && candidates.empty()) {
+    if (fs::exists(directory, ignored)) {
       return fail(Errc::kInvalidArgument,
                   fmt::format("--journal-directory takes a folder, and '{}' is a file; write '{}'",
-                              folder, fs::absolute(folder).parent_path().native()));
+                              directory, fs::absolute(directory).parent_path().native()));
     }
-    return fail(Errc::kNotFound, fmt::format("there is no folder '{}'", folder));
+    return fail(Errc::kNotFound, fmt::format("there is no folder '{}'", directory));
   }
-  const std::vector<std::string> files = journal_paths(folder);
+  const std::vector<std::string> files = journal_paths(directory);
   if (!std::ranges::all_of(files, is_forbidden)) return {};
-  places.insert(places.end(), files.begin(), files.end());
-  if (const auto found = std::ranges::find_if(places, is_forbidden); found != places.end()) {
+  candidates.insert(candidates.end(), files.begin(), files.end());
+  if (const auto found = std::ranges::find_if(candidates, is_forbidden);
+      found != candidates.end()) {
     return fail(Errc::kPermissionDenied,
                 fmt::format("the journal '{}' may not be read; {}", *found, kWhoMayRead));
   }
-  if (!folder.empty()) {
+  if (!directory.empty()) {
     // Another program may be about to write to this folder.
     if (!options.once) return {};
-    return fail(Errc::kNotFound, fmt::format("there is no journal in '{}'", folder));
+    return fail(Errc::kNotFound, fmt::format("there is no journal in '{}'", directory));
   }
   return fail(Errc::kNotFound,
               fmt::format("this machine has no journal in {} or {}; in a container, mount that of "
                           "the host and name it with --journal-directory",
-                          kFolders[0], kFolders[1]));
+                          kDirectories[0], kDirectories[1]));
 }
 
-JournalSet::JournalSet(JournalOptions options, Start start, Tell tell)
+JournalSet::JournalSet(JournalOptions options, Start start, Notify tell)
     : options_(std::move(options)),
-      tell_(std::move(tell)),
-      missing_(std::move(start.marks)),
+      notify_(std::move(tell)),
+      missing_(std::move(start.tracked_files)),
       parts_("journal-" + random_digits()),
       next_number_(kFirstNumber),
       skips_present_(start.from_end && missing_.empty()) {}
@@ -161,19 +165,19 @@ JournalSet::JournalSet(JournalOptions options, Start start, Tell tell)
 bool JournalSet::look(std::int64_t now_ns) {
   now_ns_ = now_ns;
   added_ = false;
-  const std::vector<std::string> paths = journal_paths(options_.folder);
+  const std::vector<std::string> paths = journal_paths(options_.directory);
   if (paths.empty()) {
-    tell_once(options_.folder,
-              fmt::format("no journal in '{}' yet; it is read once it exists", options_.folder));
+    tell_once(options_.directory,
+              fmt::format("no journal in '{}' yet; it is read once it exists", options_.directory));
   }
   for (const std::string& path : paths) visit(path);
   for (const auto& journal : journals_) {
     journal->waits = false;
     report_if_deleted(*journal);
   }
-  const auto is_old = [&](std::int64_t seen_ns) { return now_ns - seen_ns > kMarkKeptNs; };
-  std::erase_if(journals_, [&](const auto& journal) { return is_old(journal->mark.seen_ns); });
-  std::erase_if(missing_, [&](const JournalMark& mark) { return is_old(mark.seen_ns); });
+  const auto is_old = [&](std::int64_t seen_ns) { return now_ns - seen_ns > kTrackedForNs; };
+  std::erase_if(journals_, [&](const auto& journal) { return is_old(journal->tracked.seen_ns); });
+  std::erase_if(missing_, [&](const TrackedJournal& tracked) { return is_old(tracked.seen_ns); });
   skips_present_ = false;
   return added_;
 }
@@ -182,7 +186,7 @@ void JournalSet::visit(const std::string& path) {
   const auto same_path =
       std::ranges::find_if(journals_, [&](const auto& journal) { return journal->path == path; });
   if (same_path != journals_.end() && has_old_name(path)) {
-    (*same_path)->mark.seen_ns = now_ns_;
+    (*same_path)->tracked.seen_ns = now_ns_;
     return;
   }
   auto header = read_journal_header(path);
@@ -203,25 +207,25 @@ void JournalSet::visit(const std::string& path) {
   Journal& journal = **known;
   journal.path = path;
   journal.header = *std::move(header);
-  journal.mark.seen_ns = now_ns_;
+  journal.tracked.seen_ns = now_ns_;
 }
 
 void JournalSet::add(const std::string& path, JournalHeader header) {
   auto journal = std::make_unique<Journal>(options_.rule);
-  const auto mark = std::ranges::find(missing_, header.id, &JournalMark::id);
-  if (mark != missing_.end()) {
-    journal->mark = std::move(*mark);
-    missing_.erase(mark);
+  const auto tracked = std::ranges::find(missing_, header.id, &TrackedJournal::id);
+  if (tracked != missing_.end()) {
+    journal->tracked = std::move(*tracked);
+    missing_.erase(tracked);
   } else {
-    journal->mark = {.name = header.id.substr(0, kIdDigits) + random_digits(),
-                     .id = header.id,
-                     .position = (skips_present_ ? header.last_number : 0) + 1};
-    journal->mark.start = journal->mark.position;
+    journal->tracked = {.name = header.id.substr(0, kIdDigits) + random_digits(),
+                        .id = header.id,
+                        .position = (skips_present_ ? header.last_number : 0) + 1};
+    journal->tracked.start = journal->tracked.position;
   }
-  journal->mark.seen_ns = now_ns_;
+  journal->tracked.seen_ns = now_ns_;
   journal->number = next_number_++;
-  journal->next = journal->mark.position;
-  journal->sent = journal->mark.position;
+  journal->next = journal->tracked.position;
+  journal->sent = journal->tracked.position;
   journal->path = path;
   journal->header = std::move(header);
   const auto later = std::ranges::find_if(journals_, [&](const auto& other) {
@@ -233,10 +237,11 @@ void JournalSet::add(const std::string& path, JournalHeader header) {
 
 void JournalSet::report_if_deleted(Journal& journal) {
   // A file that is renamed in the moment of a look may be missed once.
-  const bool is_gone = now_ns_ - journal.mark.seen_ns > kSecondNs;
+  const bool is_gone = now_ns_ - journal.tracked.seen_ns > kSecondNs;
   if (!is_gone || journal.reader || !journal.has_more()) return;
-  tell_(fmt::format("'{}' was deleted before it was read; its entries {} to {} are not in the log",
-                    journal.path, journal.next, journal.header.last_number));
+  notify_(
+      fmt::format("'{}' was deleted before it was read; its entries {} to {} are not in the log",
+                  journal.path, journal.next, journal.header.last_number));
   journal.next = journal.header.last_number + 1;
 }
 
@@ -275,8 +280,8 @@ std::optional<TimeUs> JournalSet::next_time(Journal& journal) {
   journal.reader.reset();
   journal.waits = true;
   if (journal.header.is_archived && !journal.advances) {
-    tell_(fmt::format("'{}' is damaged: its entries {} to {} cannot be read", journal.path,
-                      journal.next, journal.header.last_number));
+    notify_(fmt::format("'{}' is damaged: its entries {} to {} cannot be read", journal.path,
+                        journal.next, journal.header.last_number));
     journal.next = journal.header.last_number + 1;
   }
   return std::nullopt;
@@ -357,7 +362,7 @@ std::size_t JournalSet::take(Journal& journal, std::deque<FollowedRecord>& recor
 
 void JournalSet::add_records(Journal& journal, std::deque<FollowedRecord>& records) {
   const auto position_text = [&](std::uint64_t position) {
-    return fmt::format("{}:{}", journal.mark.name, position);
+    return fmt::format("{}:{}", journal.tracked.name, position);
   };
   while (const auto joined = journal.joiner.next()) {
     const Field position{.name = std::string(kPositionField), .value = position_text(joined->end)};
@@ -394,9 +399,9 @@ bool JournalSet::is_wanted(const JournalEntry& entry) const {
 
 void JournalSet::skip_sent(const std::unordered_map<std::string, FilePosition>& sent) {
   for (const auto& journal : journals_) {
-    const auto found = sent.find(journal->mark.name);
+    const auto found = sent.find(journal->tracked.name);
     if (found == sent.end() || found->second.position <= journal->next) continue;
-    journal->mark.position = found->second.position;
+    journal->tracked.position = found->second.position;
     journal->next = found->second.position;
     journal->sent = found->second.position;
   }
@@ -405,35 +410,35 @@ void JournalSet::skip_sent(const std::unordered_map<std::string, FilePosition>& 
 void JournalSet::recall(const std::unordered_map<std::string, FilePosition>& sent) {
   for (const auto& journal : journals_) {
     const std::string id = journal->header.id.substr(0, kIdDigits);
-    for (const auto& [name, place] : sent) {
-      if (name.starts_with(id)) skip_sent({{journal->mark.name, place}});
+    for (const auto& [name, sent_up_to] : sent) {
+      if (name.starts_with(id)) skip_sent({{journal->tracked.name, sent_up_to}});
     }
   }
 }
 
 std::int64_t JournalSet::written_ns(const std::string& name) const {
   const auto found = std::ranges::find_if(
-      journals_, [&name](const auto& journal) { return journal->mark.name == name; });
-  const auto facts = found == journals_.end() ? std::nullopt : facts_of((*found)->path);
-  return facts ? facts->written_ns : 0;
+      journals_, [&name](const auto& journal) { return journal->tracked.name == name; });
+  const auto file_stat = found == journals_.end() ? std::nullopt : stat_path((*found)->path);
+  return file_stat ? file_stat->written_ns : 0;
 }
 
-std::vector<JournalMark> JournalSet::marks(const PositionOf& position_of) const {
-  std::vector<JournalMark> marks = missing_;
+std::vector<TrackedJournal> JournalSet::tracked_files(const PositionOf& position_of) const {
+  std::vector<TrackedJournal> tracked_files = missing_;
   for (const auto& journal : journals_) {
-    JournalMark mark = journal->mark;
-    mark.position = position_of(journal->number).value_or(mark.position);
+    TrackedJournal tracked = journal->tracked;
+    tracked.position = position_of(journal->number).value_or(tracked.position);
     // Behind the last record, other entries that were read are held or not wanted.
-    if (mark.position == journal->sent) {
-      mark.position = journal->joiner.held_from().value_or(journal->next);
+    if (tracked.position == journal->sent) {
+      tracked.position = journal->joiner.held_from().value_or(journal->next);
     }
-    marks.push_back(std::move(mark));
+    tracked_files.push_back(std::move(tracked));
   }
-  return marks;
+  return tracked_files;
 }
 
 void JournalSet::tell_once(const std::string& about, const std::string& text) {
-  if (told_.insert(about).second) tell_(text);
+  if (told_.insert(about).second) notify_(text);
 }
 
 }  // namespace lignum::cli

@@ -37,15 +37,15 @@ namespace lignum::cli {
 class JournalSet {
  public:
   // Gets a line for each trouble.
-  using Tell = std::function<void(const std::string&)>;
+  using Notify = std::function<void(const std::string&)>;
 
   struct Start {
     // Of the last run.
-    std::vector<JournalMark> marks;
+    std::vector<TrackedJournal> tracked_files;
     // Without marks: skip what is there now.
     bool from_end = false;
   };
-  JournalSet(JournalOptions options, Start start, Tell tell);
+  JournalSet(JournalOptions options, Start start, Notify tell);
 
   // Finds new, renamed and longer files. `now_ns`: the wall clock. True if a file was added: its
   // mark must be stored before its records are sent.
@@ -54,17 +54,17 @@ class JournalSet {
   [[nodiscard]] bool read(std::deque<FollowedRecord>& records);
   // Adds the records that wait for more lines.
   void end_records(std::deque<FollowedRecord>& records);
-  // Leaves out what an earlier run has sent: positions by JournalMark::name. Only before read().
+  // Leaves out what an earlier run has sent: positions by TrackedJournal::name. Only before read().
   void skip_sent(const std::unordered_map<std::string, FilePosition>& sent);
   // The same if the marks of that run are lost: knows the files by the beginnings of their names.
   void recall(const std::unordered_map<std::string, FilePosition>& sent);
 
-  // When the file with this JournalMark::name was last written, as in FileFacts. 0 if it is gone.
+  // When the file with this TrackedJournal::name was last written, as in FileStat. 0 if it is gone.
   [[nodiscard]] std::int64_t written_ns(const std::string& name) const;
 
   // How far the records of a file are in the log; empty if there were none.
   using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
-  [[nodiscard]] std::vector<JournalMark> marks(const PositionOf& position_of) const;
+  [[nodiscard]] std::vector<TrackedJournal> tracked_files(const PositionOf& position_of) const;
 
  private:
   struct Journal {
@@ -72,7 +72,7 @@ class JournalSet {
 
     std::uint32_t number = 0;  // FollowedRecord::file
     // Its position is where reading began.
-    JournalMark mark;
+    TrackedJournal tracked;
     std::string path;
     JournalHeader header;
     // The number of the next entry to read.
@@ -123,11 +123,11 @@ class JournalSet {
   void tell_once(const std::string& about, const std::string& text);
 
   const JournalOptions options_;
-  const Tell tell_;
+  const Notify notify_;
   // Sorted by the time of their first entry.
   std::vector<std::unique_ptr<Journal>> journals_;
   // Of files that were not found.
-  std::vector<JournalMark> missing_;
+  std::vector<TrackedJournal> missing_;
   intake::RecordParts parts_;
   std::uint32_t next_number_;
   bool skips_present_;

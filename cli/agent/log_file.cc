@@ -32,7 +32,7 @@ std::int64_t nanoseconds(const struct statx_timestamp& time) {
   return (std::int64_t{time.tv_sec} * 1'000'000'000) + time.tv_nsec;
 }
 
-std::optional<FileFacts> stat_file(int directory, const char* path, int flags) {
+std::optional<FileStat> stat_file(int directory, const char* path, int flags) {
   struct statx found{};
   if (::statx(directory, path, flags, STATX_BASIC_STATS | STATX_BTIME, &found) != 0) {
     return std::nullopt;
@@ -41,20 +41,20 @@ std::optional<FileFacts> stat_file(int directory, const char* path, int flags) {
   const bool knows_birth = (found.stx_mask & STATX_BTIME) != 0;
   const std::int64_t born_ns = knows_birth ? nanoseconds(found.stx_btime) : 0;
   const std::int64_t written_ns = nanoseconds(found.stx_mtime);
-  return FileFacts{.id = {.device = makedev(found.stx_dev_major, found.stx_dev_minor),
-                          .inode = found.stx_ino,
-                          .born_ns = born_ns},
-                   .bytes = found.stx_size,
-                   .names = found.stx_nlink,
-                   .written_ns = written_ns,
-                   .born_ns = knows_birth ? born_ns : written_ns,
-                   .changed_ns = nanoseconds(found.stx_ctime)};
+  return FileStat{.id = {.device = makedev(found.stx_dev_major, found.stx_dev_minor),
+                         .inode = found.stx_ino,
+                         .born_ns = born_ns},
+                  .bytes = found.stx_size,
+                  .names = found.stx_nlink,
+                  .written_ns = written_ns,
+                  .born_ns = knows_birth ? born_ns : written_ns,
+                  .changed_ns = nanoseconds(found.stx_ctime)};
 }
 // NOLINTEND(misc-include-cleaner)
 
 }  // namespace
 
-std::optional<FileFacts> facts_of(const std::string& path) {
+std::optional<FileStat> stat_path(const std::string& path) {
   return stat_file(AT_FDCWD, path.c_str(), 0);
 }
 
@@ -106,8 +106,8 @@ LogFile::~LogFile() {
   if (descriptor_ >= 0) ::close(descriptor_);
 }
 
-FileFacts LogFile::facts() const {
-  return stat_file(descriptor_, "", AT_EMPTY_PATH).value_or(FileFacts{});
+FileStat LogFile::file_stat() const {
+  return stat_file(descriptor_, "", AT_EMPTY_PATH).value_or(FileStat{});
 }
 
 std::size_t LogFile::read(std::uint64_t position, std::span<char> buffer) const {
@@ -130,7 +130,7 @@ FileTrace LogFile::trace(std::uint64_t end) const {
 }
 
 FileTrace LogFile::present_trace(std::uint64_t position) const {
-  const std::uint64_t bytes = facts().bytes;
+  const std::uint64_t bytes = file_stat().bytes;
   char last = '\0';
   if (bytes > 0) static_cast<void>(read(bytes - 1, {&last, 1}));
   return trace(last == '\0' ? position : std::max(position, bytes));
@@ -159,8 +159,8 @@ bool LogFile::holds(const FilePrefix& prefix) const {
 
 bool LogFile::begins_with(const LogFile& other) const {
   constexpr std::uint64_t kComparedMax = std::uint64_t{64} << 10;
-  const std::uint64_t bytes = other.facts().bytes;
-  if (facts().bytes < bytes) return false;
+  const std::uint64_t bytes = other.file_stat().bytes;
+  if (file_stat().bytes < bytes) return false;
   const auto is_same = [&](std::uint64_t from) {
     std::string own(std::min(kComparedMax, bytes), '\0');
     std::string others = own;
@@ -170,7 +170,7 @@ bool LogFile::begins_with(const LogFile& other) const {
 }
 
 FileContent LogFile::content() const {
-  constexpr std::array<std::pair<std::string_view, FileContent>, 6> kMarks = {
+  constexpr std::array<std::pair<std::string_view, FileContent>, 6> kTrackedFiles = {
       {{"\xFF\xFE", FileContent::kUtf16},
        {"\xFE\xFF", FileContent::kUtf16},
        {"LPKSHHRH", FileContent::kJournal},
@@ -179,9 +179,9 @@ FileContent LogFile::content() const {
        {"\xFD\x37zXZ", FileContent::kCompressed}}};     // xz
   std::array<char, 8> first{};
   const std::string_view text(first.data(), read(0, first));
-  const auto found =
-      std::ranges::find_if(kMarks, [&](const auto& mark) { return text.starts_with(mark.first); });
-  return found == kMarks.end() ? FileContent::kText : found->second;
+  const auto found = std::ranges::find_if(
+      kTrackedFiles, [&](const auto& tracked) { return text.starts_with(tracked.first); });
+  return found == kTrackedFiles.end() ? FileContent::kText : found->second;
 }
 
 bool LogFile::has_data_after(std::uint64_t position) const {

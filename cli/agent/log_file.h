@@ -28,7 +28,7 @@ struct FileId {
 
 enum class FileContent : std::uint8_t { kText, kUtf16, kJournal, kCompressed };
 
-struct FileFacts {
+struct FileStat {
   FileId id;
   std::uint64_t bytes = 0;
   // 0 if the file was deleted and is still open.
@@ -44,7 +44,7 @@ struct FileFacts {
 inline constexpr std::int64_t kClockLagNs = 20'000'000;
 
 // Facts of a regular file; empty if this path has no such file. Follows symbolic links.
-[[nodiscard]] std::optional<FileFacts> facts_of(const std::string& path);
+[[nodiscard]] std::optional<FileStat> stat_path(const std::string& path);
 
 // What is known of the content of a file: hashes of its first and its last KiB before `end`.
 //
@@ -100,7 +100,7 @@ class LogFile {
   }
   ~LogFile();
 
-  [[nodiscard]] FileFacts facts() const;
+  [[nodiscard]] FileStat file_stat() const;
   // Returns the number of bytes read, 0 at the end. An error counts as the end, because the next
   // attempt may succeed.
   [[nodiscard]] std::size_t read(std::uint64_t position, std::span<char> buffer) const;

@@ -62,7 +62,7 @@ bool is_other_log(const Error& error) {
   return error.code() == Errc::kOffsetOutOfRange || error.code() == Errc::kOtherHistory;
 }
 
-Result<void> read_shard(Client& client, std::string_view stream, const LogPlace& from,
+Result<void> read_shard(Client& client, std::string_view stream, const ShardOffset& from,
                         Positions& positions) {
   constexpr std::chrono::milliseconds kWait{100};
   auto tail =
@@ -90,19 +90,19 @@ std::string_view field_of(const ReadRecord& record, std::string_view name) {
 constexpr TimeUs kSlack = 1'000'000;
 
 // What a record of a followed file says about it.
-std::optional<FileMark> mark_in(const ReadRecord& record) {
+std::optional<TrackedFile> tracked_in(const ReadRecord& record) {
   constexpr std::int64_t kNsPerUs = 1000;
   const auto found = parse_file_position(field_of(record, kPositionField));
   if (!found) return std::nullopt;
   const auto& [name, sent] = *found;
   std::string path(field_of(record, kFileField));
   if (path.empty()) return std::nullopt;
-  return FileMark{.name = std::string(name),
-                  .path = std::move(path),
-                  .id = {},
-                  .trace = {.end = sent.tail ? sent.position : 0, .tail = sent.tail.value_or(0)},
-                  .position = sent.position,
-                  .seen_ns = (record.append_time - kSlack) * kNsPerUs};
+  return TrackedFile{.name = std::string(name),
+                     .path = std::move(path),
+                     .id = {},
+                     .trace = {.end = sent.tail ? sent.position : 0, .tail = sent.tail.value_or(0)},
+                     .position = sent.position,
+                     .seen_ns = (record.append_time - kSlack) * kNsPerUs};
 }
 
 // The bytes of NodeStat::cluster_id.
@@ -120,9 +120,9 @@ std::string cluster_bytes(std::string_view hex) {
 Result<bool> has_record(Client& client, const std::string& stream, const Anchor& anchor) {
   constexpr std::chrono::milliseconds kWait{100};
   TRY_ASSIGN(tail, client.tail({.streams = {stream},
-                                .shard = ShardNumber(anchor.place.shard),
+                                .shard = ShardNumber(anchor.location.shard),
                                 .start = {.kind = TailStart::Kind::kOffset,
-                                          .offset = Offset(anchor.place.offset)},
+                                          .offset = Offset(anchor.location.offset)},
                                 .skip_gaps = true}));
   for (;;) {
     TRY_ASSIGN(item, tail->next(kWait));
@@ -135,23 +135,23 @@ Result<bool> has_record(Client& client, const std::string& stream, const Anchor&
 
 }  // namespace
 
-Result<AnchorFate> check_anchor(Client& client, const StreamDescription& stream,
-                                const std::string& cluster, const Anchor& anchor) {
-  if (stream.id != StreamId(anchor.stream) || anchor.place.shard >= stream.shards.size()) {
+Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& stream,
+                                  const std::string& cluster, const Anchor& anchor) {
+  if (stream.id != StreamId(anchor.stream) || anchor.location.shard >= stream.shards.size()) {
     // The backup may be older than the stream.
     const bool restored = net::replaces(cluster_bytes(cluster), cluster_bytes(anchor.cluster));
-    return restored ? AnchorFate::kLost : AnchorFate::kOtherStream;
+    return restored ? AnchorStatus::kLost : AnchorStatus::kOtherStream;
   }
   const auto present = has_record(client, stream.name, anchor);
-  if (present) return *present ? AnchorFate::kPresent : AnchorFate::kLost;
-  if (is_other_log(present.error())) return AnchorFate::kLost;
+  if (present) return *present ? AnchorStatus::kPresent : AnchorStatus::kLost;
+  if (is_other_log(present.error())) return AnchorStatus::kLost;
   if (present.error().code() != Errc::kPermissionDenied) return std::unexpected(present.error());
   // The offset exists, or no read would have been sent.
-  const bool is_last = stream.shards[anchor.place.shard].last_append == anchor.time_us;
-  return cluster == anchor.cluster || is_last ? AnchorFate::kPresent : AnchorFate::kLost;
+  const bool is_last = stream.shards[anchor.location.shard].last_append == anchor.time_us;
+  return cluster == anchor.cluster || is_last ? AnchorStatus::kPresent : AnchorStatus::kLost;
 }
 
-std::uint64_t Survivors::resume_at(const std::string& name, const Progress& file) const {
+std::uint64_t SurvivingRecords::resume_at(const std::string& name, const Progress& file) const {
   constexpr std::int64_t kNsPerUs = 1000;
   if (const auto found = sent.find(name); found != sent.end()) {
     return std::min(file.position, found->second.position);
@@ -160,12 +160,12 @@ std::uint64_t Survivors::resume_at(const std::string& name, const Progress& file
   return sent_long_ago ? file.position : std::min(file.position, file.start);
 }
 
-Result<Survivors> find_survivors(Client& client, const StreamDescription& stream,
-                                 const Anchor& lost, std::set<std::string> names) {
+Result<SurvivingRecords> find_survivors(Client& client, const StreamDescription& stream,
+                                        const Anchor& lost, std::set<std::string> names) {
   constexpr std::chrono::milliseconds kWait{100};
   ReverseTail tail(client, {.streams = {stream.name}, .until = lost.time_us + 1, .skip_gaps = true},
                    {}, stream.created);
-  Survivors found;
+  SurvivingRecords found;
   TimeUs oldest = 0;
   std::size_t searched = 0;
   while (searched < kSearchedMax && !names.empty()) {
@@ -174,10 +174,11 @@ Result<Survivors> find_survivors(Client& client, const StreamDescription& stream
     const auto* const record = std::get_if<ReadRecord>(&item);
     if (record == nullptr) continue;
     if (searched++ == 0) {
-      found.newest = {.cluster = {},
-                      .stream = stream.id.value(),
-                      .place = {.shard = record->shard.value(), .offset = record->offset.value()},
-                      .time_us = record->append_time};
+      found.newest = {
+          .cluster = {},
+          .stream = stream.id.value(),
+          .location = {.shard = record->shard.value(), .offset = record->offset.value()},
+          .time_us = record->append_time};
     }
     oldest = record->append_time;
     const auto position = parse_file_position(field_of(*record, kPositionField));
@@ -189,14 +190,14 @@ Result<Survivors> find_survivors(Client& client, const StreamDescription& stream
   return found;
 }
 
-Result<LastPlaces> find_last_places(Client& client, LostAgent agent) {
+Result<LastPositions> find_last_positions(Client& client, LostAgent agent) {
   constexpr std::chrono::milliseconds kWait{100};
   TRY_ASSIGN(description, client.describe_stream(agent.stream));
   for (const StreamDescription::Shard& shard : description.shards) {
     TRY(await_accepted(client, agent.stream, shard.number));
   }
   ReverseTail tail(client, {.streams = {agent.stream}, .skip_gaps = true}, {}, description.created);
-  LastPlaces last;
+  LastPositions last;
   std::unordered_set<std::string> names;
   // Files that were rotated shortly before are needed, too.
   TimeUs oldest = std::numeric_limits<TimeUs>::min();
@@ -208,31 +209,31 @@ Result<LastPlaces> find_last_places(Client& client, LostAgent agent) {
     ++searched;
     if (record->append_time < oldest) break;
     note(*record, last.sent);
-    auto mark = mark_in(*record);
-    if (!mark || field_of(*record, "host") != agent.host) continue;
-    agent.paths.erase(mark->path);
+    auto tracked = tracked_in(*record);
+    if (!tracked || field_of(*record, "host") != agent.host) continue;
+    agent.paths.erase(tracked->path);
     const bool is_complete = agent.paths.empty() && !agent.has_journal;
     if (is_complete) oldest = std::max(oldest, record->append_time - 2 * kSlack);
-    if (!names.insert(mark->name).second) continue;
+    if (!names.insert(tracked->name).second) continue;
     // A file without a number of its own in the list of files.
-    mark->id.inode = names.size();
-    last.files.push_back(*std::move(mark));
+    tracked->id.inode = names.size();
+    last.files.push_back(*std::move(tracked));
   }
   std::ranges::reverse(last.files);
   return last;
 }
 
 Result<Positions> find_sent_records(Client& client, std::string_view stream,
-                                    const std::vector<LogPlace>& places) {
+                                    const std::vector<ShardOffset>& locations) {
   TRY_ASSIGN(description, client.describe_stream(stream));
   Positions positions;
-  for (const LogPlace& place : places) {
+  for (const ShardOffset& location : locations) {
     // Otherwise the stream was created again with fewer shards.
-    const auto found = std::ranges::find(description.shards, ShardNumber(place.shard),
+    const auto found = std::ranges::find(description.shards, ShardNumber(location.shard),
                                          &StreamDescription::Shard::number);
     if (found == description.shards.end()) continue;
-    TRY(await_accepted(client, stream, ShardNumber(place.shard)));
-    TRY(read_shard(client, stream, place, positions));
+    TRY(await_accepted(client, stream, ShardNumber(location.shard)));
+    TRY(read_shard(client, stream, location, positions));
   }
   return positions;
 }

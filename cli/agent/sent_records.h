@@ -17,7 +17,7 @@
 namespace lignum::cli {
 
 // Finds out how far the log has the records of an earlier run that was killed: reads the shards
-// from `places` to their ends, and returns the last position for each FileMark::name there.
+// from `locations` to their ends, and returns the last position for each TrackedFile::name there.
 //
 // First appends to each shard at an impossible offset. The leader refuses that only after
 // everything that it had accepted before is readable (rule A3). So only a request that reaches the
@@ -26,7 +26,7 @@ namespace lignum::cli {
 // A place that the stream does not have is skipped: the stream was created again since, and has
 // nothing of that run.
 [[nodiscard]] Result<std::unordered_map<std::string, FilePosition>> find_sent_records(
-    Client& client, std::string_view stream, const std::vector<LogPlace>& places);
+    Client& client, std::string_view stream, const std::vector<ShardOffset>& locations);
 
 // An agent whose own state is lost.
 struct LostAgent {
@@ -37,8 +37,8 @@ struct LostAgent {
   std::set<std::string> paths;
   bool has_journal = false;
 };
-struct LastPlaces {
-  std::vector<FileMark> files;
+struct LastPositions {
+  std::vector<TrackedFile> files;
   // As find_sent_records() returns them.
   std::unordered_map<std::string, FilePosition> sent;
 };
@@ -46,21 +46,21 @@ struct LastPlaces {
 // found one of each path. With a journal, or if a path is not in the log, it searches the newest
 // kSearchedMax records. `client` as above.
 inline constexpr std::size_t kSearchedMax = 2'000'000;
-[[nodiscard]] Result<LastPlaces> find_last_places(Client& client, LostAgent agent);
+[[nodiscard]] Result<LastPositions> find_last_positions(Client& client, LostAgent agent);
 
 // What has become of an Anchor.
-enum class AnchorFate : std::uint8_t {
+enum class AnchorStatus : std::uint8_t {
   kPresent,      // or deleted by retention
   kLost,         // in a restore, a recovery from a lost quorum, or a rollback of all nodes
   kOtherStream,  // the stream was deleted and created again, or belongs to an unrelated cluster
 };
 // Looks for the record. `cluster` is the id of the cluster that `client` talks to. For a user that
 // may not read the stream, kLost also means that a restore may have lost the record.
-[[nodiscard]] Result<AnchorFate> check_anchor(Client& client, const StreamDescription& stream,
-                                              const std::string& cluster, const Anchor& anchor);
+[[nodiscard]] Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& stream,
+                                                const std::string& cluster, const Anchor& anchor);
 
 // What a log has kept of an agent whose anchor it has lost.
-struct Survivors {
+struct SurvivingRecords {
   // As find_sent_records() returns them.
   std::unordered_map<std::string, FilePosition> sent{};
   // The newest record from before the loss, of any producer. Without a cluster.
@@ -78,8 +78,10 @@ struct Survivors {
   [[nodiscard]] std::uint64_t resume_at(const std::string& name, const Progress& file) const;
 };
 // Reads backwards from the time of `lost` until it has found the last record of each of `names`
-// (FileMark::name), at most kSearchedMax records.
-[[nodiscard]] Result<Survivors> find_survivors(Client& client, const StreamDescription& stream,
-                                               const Anchor& lost, std::set<std::string> names);
+// (TrackedFile::name), at most kSearchedMax records.
+[[nodiscard]] Result<SurvivingRecords> find_survivors(Client& client,
+                                                      const StreamDescription& stream,
+                                                      const Anchor& lost,
+                                                      std::set<std::string> names);
 
 }  // namespace lignum::cli

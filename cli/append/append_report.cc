@@ -24,27 +24,28 @@
 #include "net/text/quantity_text.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 
 namespace lignum::cli {
 
-bool AppendTally::wait_below(std::uint64_t most, std::chrono::milliseconds patience) {
+bool AppendStats::wait_below(std::uint64_t most, std::chrono::milliseconds timeout) {
   const MutexLock lock(mutex_);
   if (started_ - finished_ < most) return true;
-  const auto until = std::chrono::steady_clock::now() + patience;
+  const auto until = std::chrono::steady_clock::now() + timeout;
   while (started_ - finished_ >= most) {
     if (!changed_.wait_until(mutex_, until)) return false;
   }
   return true;
 }
 
-AppendTally::Progress AppendTally::progress() {
+AppendStats::Progress AppendStats::progress() {
   const MutexLock lock(mutex_);
   return {.acknowledged = counts_.acknowledged,
           .without_outcome = started_ - finished_,
           .first_error = counts_.first_error};
 }
 
-std::uint64_t AppendTally::start(std::size_t file, std::size_t item) {
+std::uint64_t AppendStats::start(std::size_t file, std::size_t item) {
   const MutexLock lock(mutex_);
   if (free_tags_.empty()) {
     free_tags_.push_back(items_.size());
@@ -56,18 +57,18 @@ std::uint64_t AppendTally::start(std::size_t file, std::size_t item) {
   return tag;
 }
 
-SentItem AppendTally::item(std::uint64_t tag) {
+SentItem AppendStats::item(std::uint64_t tag) {
   const MutexLock lock(mutex_);
   return items_.at(tag);
 }
 
-void AppendTally::withdraw(std::uint64_t tag) {
+void AppendStats::withdraw(std::uint64_t tag) {
   const MutexLock lock(mutex_);
   --started_;
   free_tags_.push_back(tag);
 }
 
-bool AppendTally::finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome) {
+bool AppendStats::finish(std::span<const std::uint64_t> tags, const Result<AppendAck>& outcome) {
   const MutexLock lock(mutex_);
   finished_ += tags.size();
   free_tags_.insert(free_tags_.end(), tags.begin(), tags.end());
@@ -91,7 +92,7 @@ bool AppendTally::finish(std::span<const std::uint64_t> tags, const Result<Appen
   return finished_ == started_;
 }
 
-AppendTally::Counts AppendTally::counts() {
+AppendStats::Counts AppendStats::counts() {
   const MutexLock lock(mutex_);
   Counts counts = counts_;
   std::ranges::sort(counts.failed, {}, &SentItem::number);
@@ -105,7 +106,7 @@ AppendTally::Counts AppendTally::counts() {
   return counts;
 }
 
-bool AppendTally::broken() {
+bool AppendStats::broken() {
   const MutexLock lock(mutex_);
   return counts_.first_error.has_value();
 }
@@ -134,7 +135,7 @@ namespace {
 
 std::string then_files(std::span<const std::string> left) {
   std::string text;
-  for (const std::string& file : left) text += " " + shell_word(file);
+  for (const std::string& file : left) text += " " + shell_quote(file);
   return text.empty() ? text : ", then the files after it:" + text;
 }
 
@@ -152,28 +153,28 @@ std::string ack_json(std::string_view stream, const AppendAck& ack,
                      rfc3339(ack.append_time, Zone::kUtc));
 }
 
-std::string AppendReport::explain(const InputTrouble& trouble, std::uint64_t appended,
+std::string AppendReport::explain(const InputError& input_error, std::uint64_t appended,
                                   std::span<const std::string> left) const {
-  const InputPlace& place = trouble.place;
-  std::string text = fmt::format("{}: {}; ", place.describe(), trouble.error.message());
+  const InputPosition& position = input_error.position;
+  std::string text = fmt::format("{}: {}; ", position.describe(), input_error.error.message());
   text += appended == 0   ? "nothing is appended"
           : appended == 1 ? "the 1 record before it is appended"
                           : fmt::format("the {} records before it are appended", appended);
-  if (place.item > 1) {
+  if (position.item > 1) {
     text += fmt::format(". Correct it and {} (with the same flags)",
-                        place.how_to_go_on(options.stream));
-  } else if (std::error_code ignored; place.item == 0 && options.files.size() == 1 &&
-                                      !std::filesystem::exists(place.file, ignored)) {
+                        position.how_to_go_on(options.stream));
+  } else if (std::error_code ignored; position.item == 0 && options.files.size() == 1 &&
+                                      !std::filesystem::exists(position.file, ignored)) {
     text += fmt::format(
         ". Arguments after the stream are files. If you meant text: echo {} | logctl append {}",
-        shell_word(place.file), options.stream);
+        shell_quote(position.file), options.stream);
   } else {
     text += ". Correct it and append it again";
   }
   return text + then_files(left);
 }
 
-std::string AppendReport::explain_missing(const AppendTally::Counts& counts) const {
+std::string AppendReport::explain_missing(const AppendStats::Counts& counts) const {
   CHECK(counts.first_error.has_value());
   const Error& why = *counts.first_error;
   const intake::InputFormat format = options.input.format;
@@ -211,15 +212,15 @@ std::string AppendReport::explain_missing(const AppendTally::Counts& counts) con
 std::string AppendReport::go_on_from(const SentItem& first, const Error& why) const {
   // Until somebody has acted, the same command fails the same way.
   const bool halted = why.code() == Errc::kHalted;
-  const InputPlace place{
+  const InputPosition position{
       .file = options.files.at(first.file), .item = first.item, .format = options.input.format};
   return fmt::format("{}, {} (with the same flags)",
                      halted ? "Once the group accepts appends again" : "To continue",
-                     place.how_to_go_on(options.stream)) +
+                     position.how_to_go_on(options.stream)) +
          then_files(std::span(options.files).subspan(first.file + 1));
 }
 
-std::string AppendReport::say_what_is_appended(const AppendTally::Counts& counts) const {
+std::string AppendReport::say_what_is_appended(const AppendStats::Counts& counts) const {
   const SentItem& first =
       counts.unknown.empty() || (!counts.failed.empty() &&
                                  counts.failed.front().number < counts.unknown.front().number)
@@ -238,7 +239,7 @@ std::string AppendReport::say_what_is_appended(const AppendTally::Counts& counts
 }
 
 // `unknown`: the items that may be appended, all of them named.
-std::string AppendReport::look_first(const AppendTally::Counts& counts,
+std::string AppendReport::look_first(const AppendStats::Counts& counts,
                                      std::string_view unknown) const {
   const bool one = counts.unknown.size() == 1;
   std::string text = fmt::format("See with 'logctl tail -n {} {}' {} {} {} there, and append ",
@@ -257,18 +258,18 @@ namespace {
 
 constexpr std::chrono::milliseconds kWatchEvery{250};
 // Shorter interruptions, such as a change of leader, are not reported.
-constexpr std::chrono::seconds kPatience{2};
+constexpr std::chrono::seconds kTimeout{2};
 
 }  // namespace
 
-OutageWatch::OutageWatch(Client& client, AppendTally& tally, Tell tell)
+OutageMonitor::OutageMonitor(Client& client, AppendStats& stats, Notify tell)
     : client_(client),
-      tally_(tally),
-      tell_(std::move(tell)),
+      stats_(stats),
+      notify_(std::move(tell)),
       quiet_since_(std::chrono::steady_clock::now()),
       thread_([this] { run(); }) {}
 
-OutageWatch::~OutageWatch() {
+OutageMonitor::~OutageMonitor() {
   {
     const MutexLock lock(mutex_);
     stopped_ = true;
@@ -277,7 +278,7 @@ OutageWatch::~OutageWatch() {
   thread_.join();
 }
 
-void OutageWatch::run() {
+void OutageMonitor::run() {
   for (;;) {
     const auto now = std::chrono::steady_clock::now();
     look(now);
@@ -288,35 +289,35 @@ void OutageWatch::run() {
   }
 }
 
-void OutageWatch::look(std::chrono::steady_clock::time_point now) {
-  const AppendTally::Progress progress = tally_.progress();
+void OutageMonitor::look(std::chrono::steady_clock::time_point now) {
+  const AppendStats::Progress progress = stats_.progress();
   if (progress.first_error && !std::exchange(gave_up_, true)) {
-    tell_(
+    notify_(
         fmt::format("a record could not be appended: {}; append continues, and lists the missing "
                     "records at its end",
                     progress.first_error->message()));
   }
   const bool advances = progress.acknowledged != acknowledged_;
-  if (advances && std::exchange(waiting_, false)) tell_("records are appended again");
+  if (advances && std::exchange(waiting_, false)) notify_("records are appended again");
   if (advances || progress.without_outcome == 0) {
     acknowledged_ = progress.acknowledged;
     quiet_since_ = now;
     return;
   }
-  if (waiting_ || now - quiet_since_ < kPatience) return;
-  if (const auto trouble = client_.append_trouble()) {
+  if (waiting_ || now - quiet_since_ < kTimeout) return;
+  if (const auto append_error = client_.append_trouble()) {
     waiting_ = true;
-    tell_(fmt::format("append waits: {}", trouble->message()));
+    notify_(fmt::format("append waits: {}", append_error->message()));
   }
 }
 
-void InputNotes::Kind::add(const InputPlace& place, std::string_view reason) {
-  if (count > 0 && place.item == last.item && place.file == last.file) return;
+void InputNotes::Kind::add(const InputPosition& position, std::string_view reason) {
+  if (count > 0 && position.item == last.item && position.file == last.file) return;
   if (count == 0) {
-    first = place;
+    first = position;
     why = reason;
   }
-  last = place;
+  last = position;
   ++count;
 }
 
@@ -327,20 +328,20 @@ std::string InputNotes::Kind::text(std::string_view what) const {
                      why.empty() ? "" : ": ", why);
 }
 
-void InputNotes::note(const intake::RecordIntake::Taken& taken, const InputPlace& place) {
-  if (taken.unparsed) unparsed_.add(place, taken.unparsed->message());
-  if (taken.oddity) odd_.add(place, taken.oddity->message());
-  if (taken.unscaled) unscaled_.add(place, taken.unscaled->message());
+void InputNotes::note(const intake::RecordIntake::Taken& taken, const InputPosition& position) {
+  if (taken.unparsed) unparsed_.add(position, taken.unparsed->message());
+  if (taken.oddity) odd_.add(position, taken.oddity->message());
+  if (taken.unscaled) unscaled_.add(position, taken.unscaled->message());
   if (taken.other_text) {
-    other_text_.add(place, "searches do not find words with such letters; iconv converts them");
+    other_text_.add(position, "searches do not find words with such letters; iconv converts them");
   }
   if (taken.cut) {
-    cut_.add(place, "");
+    cut_.add(position, "");
     parts_ += taken.records.size();
   }
 }
 
-void InputNotes::note(const intake::ItemReader::LeftOut& left_out, const InputPlace& file) {
+void InputNotes::note(const intake::ItemReader::LeftOut& left_out, const InputPosition& file) {
   if (left_out.nul_bytes == 0) return;
   left_out_.add({.file = file.file, .item = left_out.first_item, .format = file.format}, "");
   nul_bytes_ += left_out.nul_bytes;
@@ -365,7 +366,7 @@ std::vector<std::string> InputNotes::lines() const {
     lines.push_back(cut_.text(fmt::format("over the record limit, stored in {} parts", parts_)));
   }
   if (nul_bytes_ > 0) {
-    const InputPlace& first = left_out_.first;
+    const InputPosition& first = left_out_.first;
     lines.push_back(fmt::format("{} NUL bytes left out; first: {}", nul_bytes_,
                                 describe_range(first.file, first.format, first.item, first.item)));
   }

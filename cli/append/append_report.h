@@ -34,7 +34,7 @@ struct SentItem {
 };
 
 // Thread-safe: one thread sends, and outcomes arrive on the client's thread.
-class AppendTally {
+class AppendStats {
  public:
   // Number of items without an acknowledgement that are remembered. Further ones are only counted.
   static constexpr std::size_t kRememberedMax = 100'000;
@@ -64,8 +64,8 @@ class AppendTally {
   };
   [[nodiscard]] Progress progress() EXCLUDES(mutex_);
 
-  // Waits until fewer than `most` records are without an outcome. Returns false after `patience`.
-  [[nodiscard]] bool wait_below(std::uint64_t most, std::chrono::milliseconds patience)
+  // Waits until fewer than `most` records are without an outcome. Returns false after `timeout`.
+  [[nodiscard]] bool wait_below(std::uint64_t most, std::chrono::milliseconds timeout)
       EXCLUDES(mutex_);
   // Numbers an item that is about to be sent. Returns the tag that stands for it until it is
   // withdrawn or finished.
@@ -113,8 +113,8 @@ struct ItemList {
                                    std::optional<std::size_t> line);
 
 // An error in the input, and its place.
-struct InputTrouble {
-  InputPlace place;
+struct InputError {
+  InputPosition position;
   Error error;
 };
 
@@ -130,15 +130,15 @@ struct AppendReport {
   std::optional<Unread> unread = std::nullopt;
 
   // Names the place and the error, and says how to continue. `left`: the files after it.
-  [[nodiscard]] std::string explain(const InputTrouble& trouble, std::uint64_t appended,
+  [[nodiscard]] std::string explain(const InputError& input_error, std::uint64_t appended,
                                     std::span<const std::string> left) const;
   // Names the missing items and the reason, and says how to continue.
-  [[nodiscard]] std::string explain_missing(const AppendTally::Counts& counts) const;
+  [[nodiscard]] std::string explain_missing(const AppendStats::Counts& counts) const;
 
  private:
   [[nodiscard]] std::string go_on_from(const SentItem& first, const Error& why) const;
-  [[nodiscard]] std::string say_what_is_appended(const AppendTally::Counts& counts) const;
-  [[nodiscard]] std::string look_first(const AppendTally::Counts& counts,
+  [[nodiscard]] std::string say_what_is_appended(const AppendStats::Counts& counts) const;
+  [[nodiscard]] std::string look_first(const AppendStats::Counts& counts,
                                        std::string_view unknown) const;
 };
 
@@ -146,23 +146,23 @@ struct AppendReport {
 // that the pipe is full.
 //
 // Has its own thread, because the appending thread is blocked during an outage.
-class OutageWatch {
+class OutageMonitor {
  public:
-  using Tell = std::function<void(const std::string&)>;
+  using Notify = std::function<void(const std::string&)>;
 
-  // `client` and `tally` must outlive this object. `tell` is called on its own thread.
-  OutageWatch(Client& client, AppendTally& tally, Tell tell);
-  ~OutageWatch();
-  OutageWatch(const OutageWatch&) = delete;
-  OutageWatch& operator=(const OutageWatch&) = delete;
+  // `client` and `stats` must outlive this object. `tell` is called on its own thread.
+  OutageMonitor(Client& client, AppendStats& stats, Notify tell);
+  ~OutageMonitor();
+  OutageMonitor(const OutageMonitor&) = delete;
+  OutageMonitor& operator=(const OutageMonitor&) = delete;
 
  private:
   void run();
   void look(std::chrono::steady_clock::time_point now);
 
   Client& client_;
-  AppendTally& tally_;
-  const Tell tell_;
+  AppendStats& stats_;
+  const Notify notify_;
 
   // Used by the thread only.
   std::uint64_t acknowledged_ = 0;
@@ -180,8 +180,8 @@ class OutageWatch {
 // Counts odd input that append stored, and remembers the first item of each kind.
 class InputNotes {
  public:
-  void note(const intake::RecordIntake::Taken& taken, const InputPlace& place);
-  void note(const intake::ItemReader::LeftOut& left_out, const InputPlace& file);
+  void note(const intake::RecordIntake::Taken& taken, const InputPosition& position);
+  void note(const intake::ItemReader::LeftOut& left_out, const InputPosition& file);
 
   // One line for each kind that occurred.
   [[nodiscard]] std::vector<std::string> lines() const;
@@ -190,11 +190,11 @@ class InputNotes {
   // Counts an item once, even if it arrives in pieces.
   struct Kind {
     std::uint64_t count = 0;
-    InputPlace first;
-    InputPlace last;
+    InputPosition first;
+    InputPosition last;
     // The error of the first one; may be empty.
     std::string why;
-    void add(const InputPlace& place, std::string_view reason);
+    void add(const InputPosition& position, std::string_view reason);
     // "3 lines <what>; first: line 7 of standard input: <why>".
     [[nodiscard]] std::string text(std::string_view what) const;
   };

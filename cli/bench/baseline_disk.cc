@@ -37,13 +37,13 @@ std::string file_name(std::size_t file) { return fmt::format("limit-{}", file); 
 std::string growing_name(std::size_t file) { return fmt::format("growing-{}", file); }
 
 Result<std::unique_ptr<storage::File>> open_file(storage::Directory& directory, std::size_t file,
-                                                 LimitMode mode) {
+                                                 BaselineMode mode) {
   switch (mode) {
-    case LimitMode::kDirect:
+    case BaselineMode::kDirect:
       return directory.open(file_name(file), storage::OpenMode::kWriteDirect);
-    case LimitMode::kBuffered:
+    case BaselineMode::kBuffered:
       return directory.open(file_name(file), storage::OpenMode::kReadWrite);
-    case LimitMode::kGrowing: {
+    case BaselineMode::kGrowing: {
       const std::string name = growing_name(file);
       TRY_ASSIGN(exists, directory.exists(name));
       if (exists) TRY(directory.remove(name));
@@ -55,7 +55,7 @@ Result<std::unique_ptr<storage::File>> open_file(storage::Directory& directory, 
   return fail(Errc::kInternal, "no such mode of the limit");
 }
 
-Result<double> flushes_per_second(storage::Directory& directory, LimitMode mode,
+Result<double> flushes_per_second(storage::Directory& directory, BaselineMode mode,
                                   std::size_t flush_bytes) {
   constexpr std::chrono::milliseconds kTrial{250};
   TRY_ASSIGN(file, open_file(directory, 0, mode));
@@ -64,7 +64,7 @@ Result<double> flushes_per_second(storage::Directory& directory, LimitMode mode,
   std::size_t flushes = 0;
   const auto start = BenchClock::now();
   while (BenchClock::now() - start < kTrial) {
-    if (position + buffer.size() > LimitDisk::kFileBytes) position = 0;
+    if (position + buffer.size() > BaselineDisk::kFileBytes) position = 0;
     TRY(file->write_at(position, buffer.bytes()));
     TRY(file->sync());
     position += buffer.size();
@@ -76,19 +76,19 @@ Result<double> flushes_per_second(storage::Directory& directory, LimitMode mode,
 
 }  // namespace
 
-std::string_view limit_mode_name(LimitMode mode) {
+std::string_view baseline_mode_name(BaselineMode mode) {
   switch (mode) {
-    case LimitMode::kDirect:
+    case BaselineMode::kDirect:
       return "O_DIRECT, pre-written";
-    case LimitMode::kBuffered:
+    case BaselineMode::kBuffered:
       return "buffered, pre-written";
-    case LimitMode::kGrowing:
+    case BaselineMode::kGrowing:
       return "growing files";
   }
   return "";
 }
 
-struct LimitDisk::FileQueue {
+struct BaselineDisk::FileQueue {
   std::unique_ptr<storage::File> file;
   // Both by the one worker that flushes this queue.
   storage::AlignedBuffer buffer;
@@ -98,7 +98,7 @@ struct LimitDisk::FileQueue {
   bool flushing = false;
 };
 
-Result<void> LimitDisk::prepare(storage::Directory& directory, std::size_t files) {
+Result<void> BaselineDisk::prepare(storage::Directory& directory, std::size_t files) {
   CHECK(files <= kFilesMax);
   const storage::AlignedBuffer zeros(kFillBytes);
   for (std::size_t file = 0; file < files; ++file) {
@@ -113,26 +113,28 @@ Result<void> LimitDisk::prepare(storage::Directory& directory, std::size_t files
   return directory.sync();
 }
 
-Result<LimitMode> LimitDisk::better_mode(storage::Directory& directory, std::size_t flush_bytes) {
+Result<BaselineMode> BaselineDisk::better_mode(storage::Directory& directory,
+                                               std::size_t flush_bytes) {
   const std::size_t bytes = std::clamp(flush_bytes, storage::kBlockBytes, kFlushBytesMax);
   TRY(prepare(directory, 1));
-  TRY_ASSIGN(direct, flushes_per_second(directory, LimitMode::kDirect, bytes));
-  TRY_ASSIGN(buffered, flushes_per_second(directory, LimitMode::kBuffered, bytes));
-  return direct >= buffered ? LimitMode::kDirect : LimitMode::kBuffered;
+  TRY_ASSIGN(direct, flushes_per_second(directory, BaselineMode::kDirect, bytes));
+  TRY_ASSIGN(buffered, flushes_per_second(directory, BaselineMode::kBuffered, bytes));
+  return direct >= buffered ? BaselineMode::kDirect : BaselineMode::kBuffered;
 }
 
-Result<std::unique_ptr<LimitDisk>> LimitDisk::open(storage::Directory& directory, Options options) {
+Result<std::unique_ptr<BaselineDisk>> BaselineDisk::open(storage::Directory& directory,
+                                                         Options options) {
   CHECK(options.files > 0 && options.files <= kFilesMax);
-  if (options.mode != LimitMode::kGrowing) TRY(prepare(directory, options.files));
+  if (options.mode != BaselineMode::kGrowing) TRY(prepare(directory, options.files));
   std::vector<std::unique_ptr<storage::File>> files;
   for (std::size_t file = 0; file < options.files; ++file) {
     TRY_ASSIGN(opened, open_file(directory, file, options.mode));
     files.push_back(std::move(opened));
   }
-  return std::unique_ptr<LimitDisk>(new LimitDisk(std::move(options), std::move(files)));
+  return std::unique_ptr<BaselineDisk>(new BaselineDisk(std::move(options), std::move(files)));
 }
 
-Result<void> LimitDisk::remove(storage::Directory& directory) {
+Result<void> BaselineDisk::remove(storage::Directory& directory) {
   for (std::size_t file = 0; file < kFilesMax; ++file) {
     for (const std::string& name : {file_name(file), growing_name(file)}) {
       TRY_ASSIGN(exists, directory.exists(name));
@@ -142,7 +144,7 @@ Result<void> LimitDisk::remove(storage::Directory& directory) {
   return {};
 }
 
-LimitDisk::LimitDisk(Options options, std::vector<std::unique_ptr<storage::File>> files)
+BaselineDisk::BaselineDisk(Options options, std::vector<std::unique_ptr<storage::File>> files)
     : options_(std::move(options)) {
   for (auto& file : files) {
     queues_.push_back(std::make_unique<FileQueue>());
@@ -154,7 +156,7 @@ LimitDisk::LimitDisk(Options options, std::vector<std::unique_ptr<storage::File>
   }
 }
 
-LimitDisk::~LimitDisk() {
+BaselineDisk::~BaselineDisk() {
   {
     const MutexLock lock(mutex_);
     stopping_ = true;
@@ -163,7 +165,7 @@ LimitDisk::~LimitDisk() {
   for (std::thread& worker : workers_) worker.join();
 }
 
-void LimitDisk::write(std::size_t file, Payload bytes, std::uint64_t ticket) {
+void BaselineDisk::write(std::size_t file, Payload bytes, std::uint64_t ticket) {
   CHECK(file < queues_.size());
   FileQueue& queue = *queues_[file];
   const MutexLock lock(mutex_);
@@ -173,13 +175,13 @@ void LimitDisk::write(std::size_t file, Payload bytes, std::uint64_t ticket) {
   ready_changed_.notify_one();
 }
 
-Result<std::vector<std::uint64_t>> LimitDisk::take_completed() {
+Result<std::vector<std::uint64_t>> BaselineDisk::take_completed() {
   const MutexLock lock(mutex_);
   if (failure_) return std::unexpected(*failure_);
   return std::exchange(completed_, {});
 }
 
-void LimitDisk::run_worker() {
+void BaselineDisk::run_worker() {
   mutex_.lock();
   while (true) {
     while (ready_.empty() && !stopping_) ready_changed_.wait(mutex_);
@@ -202,7 +204,7 @@ void LimitDisk::run_worker() {
   mutex_.unlock();
 }
 
-Result<void> LimitDisk::flush(FileQueue& queue, const std::vector<Write>& writes) {
+Result<void> BaselineDisk::flush(FileQueue& queue, const std::vector<Write>& writes) {
   std::size_t bytes = 0;
   for (const Write& write : writes) bytes += write.bytes.size();
   if (storage::round_up_to_block(bytes) > queue.buffer.size()) {
@@ -215,7 +217,7 @@ Result<void> LimitDisk::flush(FileQueue& queue, const std::vector<Write>& writes
     filled += from.size();
   }
   const std::size_t padded = storage::round_up_to_block(filled);
-  if (options_.mode != LimitMode::kGrowing && queue.position + padded > kFileBytes) {
+  if (options_.mode != BaselineMode::kGrowing && queue.position + padded > kFileBytes) {
     queue.position = 0;
   }
   TRY(queue.file->write_at(queue.position, queue.buffer.bytes().first(padded)));
@@ -224,7 +226,7 @@ Result<void> LimitDisk::flush(FileQueue& queue, const std::vector<Write>& writes
   return {};
 }
 
-double LimitDisk::cpu_seconds() const {
+double BaselineDisk::cpu_seconds() const {
   double seconds = 0;
   for (const std::thread& worker : workers_) {
     seconds += thread_cpu_seconds(const_cast<std::thread&>(worker));

@@ -29,18 +29,18 @@
 
 namespace lignum::cli {
 
-enum class LimitMode : std::uint8_t {
+enum class BaselineMode : std::uint8_t {
   kDirect,    // pre-written, O_DIRECT
   kBuffered,  // pre-written, through the page cache
   kGrowing,   // extended by every flush, through the page cache
 };
-[[nodiscard]] std::string_view limit_mode_name(LimitMode mode);
+[[nodiscard]] std::string_view baseline_mode_name(BaselineMode mode);
 
-class LimitDisk {
+class BaselineDisk {
  public:
   struct Options {
     std::size_t files = 1;
-    LimitMode mode = LimitMode::kDirect;
+    BaselineMode mode = BaselineMode::kDirect;
     // Called by a worker after tickets were completed. Must not block.
     std::function<void()> wake;
   };
@@ -52,17 +52,17 @@ class LimitDisk {
   [[nodiscard]] static Result<void> prepare(storage::Directory& directory, std::size_t files);
   // Returns the faster of kDirect and kBuffered for flushes of `flush_bytes`. Tries both on the
   // first file for a fraction of a second.
-  [[nodiscard]] static Result<LimitMode> better_mode(storage::Directory& directory,
-                                                     std::size_t flush_bytes);
+  [[nodiscard]] static Result<BaselineMode> better_mode(storage::Directory& directory,
+                                                        std::size_t flush_bytes);
   // Opens the files of prepare(), or creates empty ones for kGrowing, and starts the workers.
-  [[nodiscard]] static Result<std::unique_ptr<LimitDisk>> open(storage::Directory& directory,
-                                                               Options options);
+  [[nodiscard]] static Result<std::unique_ptr<BaselineDisk>> open(storage::Directory& directory,
+                                                                  Options options);
   // Removes the files of prepare() and of kGrowing.
   [[nodiscard]] static Result<void> remove(storage::Directory& directory);
 
-  ~LimitDisk();
-  LimitDisk(const LimitDisk&) = delete;
-  LimitDisk& operator=(const LimitDisk&) = delete;
+  ~BaselineDisk();
+  BaselineDisk(const BaselineDisk&) = delete;
+  BaselineDisk& operator=(const BaselineDisk&) = delete;
 
   // Queues a write. May be called from any thread. The caller must limit the outstanding bytes.
   void write(std::size_t file, Payload bytes, std::uint64_t ticket);
@@ -79,7 +79,7 @@ class LimitDisk {
   };
   struct FileQueue;
 
-  LimitDisk(Options options, std::vector<std::unique_ptr<storage::File>> files);
+  BaselineDisk(Options options, std::vector<std::unique_ptr<storage::File>> files);
   void run_worker();
   Result<void> flush(FileQueue& queue, const std::vector<Write>& writes);
 

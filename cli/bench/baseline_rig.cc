@@ -49,54 +49,54 @@ namespace {
 // records go into the next batch. In a closed loop each acknowledgement starts the next record on
 // the same lane. With a rate, records start on a schedule.
 
-class LimitLoad {
+class BaselineLoad {
  public:
   // Returns the CPU seconds of the server so far.
   using ServerCpu = std::function<double()>;
 
-  LimitLoad(LimitSocket socket, const Workload& workload);
+  BaselineLoad(BaselineSocket socket, const Workload& workload);
 
   // Runs to the end of the measured time, and until all requests have replies.
   [[nodiscard]] Result<RunResult> run(const ServerCpu& cpu, const std::atomic<bool>& interrupted);
 
  private:
-  using Moments = std::vector<BenchClock::time_point>;
+  using StartTimes = std::vector<BenchClock::time_point>;
   struct Batch {
     Payload bytes;
     // Start times of its records.
-    Moments started;
+    StartTimes started;
   };
-  struct Lane {
+  struct Shard {
     BatchBuilder builder;
-    Moments gathering;
+    StartTimes gathering;
     // Full batches that cannot be sent yet.
     std::deque<Batch> closed;
     std::size_t on_their_way = 0;
   };
   struct Sent {
-    std::size_t lane = 0;
-    Moments started;
+    std::size_t shard = 0;
+    StartTimes started;
   };
 
-  Result<void> start(std::size_t lane, BenchClock::time_point due);
+  Result<void> start(std::size_t shard, BenchClock::time_point due);
   // Starts as many records as may be in flight, or the schedule.
   Result<void> begin();
   Result<void> start_due(BenchClock::time_point now);
-  Result<void> close_batch(Lane& lane);
-  Result<void> pump(std::size_t lane);
+  Result<void> close_batch(Shard& shard);
+  Result<void> pump(std::size_t shard);
   Result<void> wait(BenchClock::time_point until);
   Result<void> hear();
   Result<void> on_ack(std::uint64_t request);
 
   const Workload workload_;
-  LimitSocket socket_;
+  BaselineSocket socket_;
   BenchValue value_;
-  std::vector<Lane> lanes_;
+  std::vector<Shard> shards_;
   std::unordered_map<std::uint64_t, Sent> sent_;
   std::uint64_t next_request_ = 0;
   std::uint64_t next_number_ = 0;
   std::size_t outstanding_ = 0;
-  Tally tally_;
+  RunStats stats_;
   std::optional<Schedule> schedule_;
   bool ending_ = false;
 };
@@ -107,101 +107,101 @@ TimeMs wall_ms() {
       .count();
 }
 
-LimitLoad::LimitLoad(LimitSocket socket, const Workload& workload)
+BaselineLoad::BaselineLoad(BaselineSocket socket, const Workload& workload)
     : workload_(workload),
       socket_(std::move(socket)),
       value_(workload.record_bytes),
-      lanes_(workload.groups),
-      tally_(workload, BenchClock::now()) {}
+      shards_(workload.groups),
+      stats_(workload, BenchClock::now()) {}
 
-Result<void> LimitLoad::begin() {
+Result<void> BaselineLoad::begin() {
   const auto start_time = BenchClock::now();
-  tally_ = Tally(workload_, start_time);
+  stats_ = RunStats(workload_, start_time);
   if (workload_.rate) {
     schedule_.emplace(*workload_.rate, start_time);
     return {};
   }
-  for (std::size_t i = 0; i < workload_.in_flight; ++i) TRY(start(i % lanes_.size(), start_time));
+  for (std::size_t i = 0; i < workload_.in_flight; ++i) TRY(start(i % shards_.size(), start_time));
   return {};
 }
 
-Result<RunResult> LimitLoad::run(const ServerCpu& cpu, const std::atomic<bool>& interrupted) {
+Result<RunResult> BaselineLoad::run(const ServerCpu& cpu, const std::atomic<bool>& interrupted) {
   TRY(begin());
   std::optional<double> cpu_begin;
   std::optional<double> cpu_end;
   while (!ending_ || outstanding_ > 0) {
     const auto now = BenchClock::now();
-    if (!cpu_begin && now >= tally_.begin()) cpu_begin = cpu();
-    if (now >= tally_.end() || interrupted) {
+    if (!cpu_begin && now >= stats_.begin()) cpu_begin = cpu();
+    if (now >= stats_.end() || interrupted) {
       if (!ending_) cpu_end = cpu();
       ending_ = true;
     }
     if (!ending_) TRY(start_due(now));
-    for (std::size_t lane = 0; lane < lanes_.size(); ++lane) TRY(pump(lane));
+    for (std::size_t shard = 0; shard < shards_.size(); ++shard) TRY(pump(shard));
     TRY(socket_.flush());
     // On schedule the end may find nothing to wait for.
     if (ending_ && outstanding_ == 0) break;
-    TRY(wait(cpu_begin ? tally_.end() : tally_.begin()));
+    TRY(wait(cpu_begin ? stats_.end() : stats_.begin()));
   }
   if (interrupted) return fail(Errc::kCancelled, "interrupted");
-  RunResult result = tally_.result();
+  RunResult result = stats_.result();
   result.server_cpu_seconds = cpu_end.value_or(0) - cpu_begin.value_or(0);
   return result;
 }
 
-Result<void> LimitLoad::start_due(BenchClock::time_point now) {
+Result<void> BaselineLoad::start_due(BenchClock::time_point now) {
   if (!schedule_) return {};
   while (outstanding_ < workload_.in_flight) {
     const std::uint64_t record = schedule_->next();
     const auto due = schedule_->due(record);
     if (!schedule_->take(now)) break;
-    TRY(start(record % lanes_.size(), due));
+    TRY(start(record % shards_.size(), due));
   }
   return {};
 }
 
-Result<void> LimitLoad::start(std::size_t lane_number, BenchClock::time_point due) {
-  Lane& lane = lanes_[lane_number];
+Result<void> BaselineLoad::start(std::size_t shard_number, BenchClock::time_point due) {
+  Shard& shard = shards_[shard_number];
   const RecordInput record{.timestamp = wall_ms(),
                            .key = std::nullopt,
                            .value = value_.with(next_number_++),
                            .headers = {}};
-  if (!lane.builder.empty() && lane.builder.bytes_with(record) > kBenchBatchBytes) {
-    TRY(close_batch(lane));
+  if (!shard.builder.empty() && shard.builder.bytes_with(record) > kBenchBatchBytes) {
+    TRY(close_batch(shard));
   }
-  TRY(lane.builder.add(record));
-  lane.gathering.push_back(due);
+  TRY(shard.builder.add(record));
+  shard.gathering.push_back(due);
   ++outstanding_;
   return {};
 }
 
-Result<void> LimitLoad::close_batch(Lane& lane) {
-  TRY_ASSIGN(bytes, lane.builder.build(std::nullopt, workload_.compression));
-  lane.closed.push_back(
-      {.bytes = Payload(std::move(bytes)), .started = std::exchange(lane.gathering, {})});
+Result<void> BaselineLoad::close_batch(Shard& shard) {
+  TRY_ASSIGN(bytes, shard.builder.build(std::nullopt, workload_.compression));
+  shard.closed.push_back(
+      {.bytes = Payload(std::move(bytes)), .started = std::exchange(shard.gathering, {})});
   return {};
 }
 
-Result<void> LimitLoad::pump(std::size_t lane_number) {
-  Lane& lane = lanes_[lane_number];
-  while (lane.on_their_way < kBenchWindow) {
-    if (lane.closed.empty()) {
-      if (lane.builder.empty() || lane.on_their_way >= kBenchEagerBatches) break;
-      TRY(close_batch(lane));
+Result<void> BaselineLoad::pump(std::size_t shard_number) {
+  Shard& shard = shards_[shard_number];
+  while (shard.on_their_way < kBenchWindow) {
+    if (shard.closed.empty()) {
+      if (shard.builder.empty() || shard.on_their_way >= kBenchEagerBatches) break;
+      TRY(close_batch(shard));
     }
-    Batch batch = std::move(lane.closed.front());
-    lane.closed.pop_front();
+    Batch batch = std::move(shard.closed.front());
+    shard.closed.pop_front();
     wire::Request request;
     request.set_id(next_request_);
-    request.mutable_append()->set_stream(lane_number);
+    request.mutable_append()->set_stream(shard_number);
     socket_.send(request, std::move(batch.bytes));
-    sent_[next_request_++] = {.lane = lane_number, .started = std::move(batch.started)};
-    ++lane.on_their_way;
+    sent_[next_request_++] = {.shard = shard_number, .started = std::move(batch.started)};
+    ++shard.on_their_way;
   }
   return {};
 }
 
-Result<void> LimitLoad::wait(BenchClock::time_point until) {
+Result<void> BaselineLoad::wait(BenchClock::time_point until) {
   if (schedule_ && !ending_ && outstanding_ < workload_.in_flight) {
     until = std::min(until, schedule_->due(schedule_->next()));
   }
@@ -220,7 +220,7 @@ Result<void> LimitLoad::wait(BenchClock::time_point until) {
   return {};
 }
 
-Result<void> LimitLoad::hear() {
+Result<void> BaselineLoad::hear() {
   TRY_ASSIGN(open, socket_.receive());
   if (!open) return fail(Errc::kUnavailable, "the server of the limit has stopped");
   while (true) {
@@ -235,20 +235,20 @@ Result<void> LimitLoad::hear() {
   }
 }
 
-Result<void> LimitLoad::on_ack(std::uint64_t request) {
+Result<void> BaselineLoad::on_ack(std::uint64_t request) {
   const auto found = sent_.find(request);
   if (found == sent_.end()) return fail(Errc::kProtocol, "an answer to no request");
   const Sent sent = std::move(found->second);
   sent_.erase(found);
-  --lanes_[sent.lane].on_their_way;
+  --shards_[sent.shard].on_their_way;
   const auto now = BenchClock::now();
   outstanding_ -= sent.started.size();
   // Fewer records in flight than lanes would leave some lanes without any.
-  const std::size_t step = workload_.in_flight < lanes_.size() ? 1 : 0;
-  const bool restart = !schedule_ && !ending_ && now < tally_.end();
+  const std::size_t step = workload_.in_flight < shards_.size() ? 1 : 0;
+  const bool restart = !schedule_ && !ending_ && now < stats_.end();
   for (const BenchClock::time_point started : sent.started) {
-    tally_.acknowledged(started, now);
-    if (restart) TRY(start((sent.lane + step) % lanes_.size(), now));
+    stats_.acknowledged(started, now);
+    if (restart) TRY(start((sent.shard + step) % shards_.size(), now));
   }
   return {};
 }
@@ -257,71 +257,71 @@ std::string copy_name(std::size_t copy) { return fmt::format("copy-{}", copy); }
 
 }  // namespace
 
-Result<std::unique_ptr<LimitRig>> LimitRig::make(Options options) {
+Result<std::unique_ptr<BaselineRig>> BaselineRig::make(Options options) {
   CHECK(options.replicas >= 1 && options.replicas <= kReplicasMax);
   // To make it would measure another disk where the name of a mount point is mistyped.
   if (std::error_code error; !std::filesystem::is_directory(options.directory, error)) {
     return fail(Errc::kNotFound, fmt::format("'{}' is not a directory", options.directory));
   }
-  std::unique_ptr<LimitRig> rig(new LimitRig(std::move(options)));
+  std::unique_ptr<BaselineRig> rig(new BaselineRig(std::move(options)));
   TRY_ASSIGN(parent, storage::open_posix_directory(rig->options_.directory));
   rig->parent_ = std::move(parent);
-  rig->room_name_ = fmt::format("logctl-bench-{}", ::getpid());
-  TRY_ASSIGN(room, rig->parent_->open_directory(rig->room_name_));
-  rig->room_ = std::move(room);
+  rig->scratch_name_ = fmt::format("logctl-bench-{}", ::getpid());
+  TRY_ASSIGN(space, rig->parent_->open_directory(rig->scratch_name_));
+  rig->scratch_ = std::move(space);
   for (std::size_t copy = 0; copy < rig->options_.replicas; ++copy) {
-    TRY_ASSIGN(directory, rig->room_->open_directory(copy_name(copy)));
+    TRY_ASSIGN(directory, rig->scratch_->open_directory(copy_name(copy)));
     rig->copies_.push_back(std::move(directory));
     if (rig->options_.kind == Files::kRecycled) {
-      TRY(LimitDisk::prepare(*rig->copies_.back(), rig->options_.files));
+      TRY(BaselineDisk::prepare(*rig->copies_.back(), rig->options_.files));
     }
   }
   return rig;
 }
 
-LimitRig::~LimitRig() {
+BaselineRig::~BaselineRig() {
   // What cannot be removed stays behind under a name that says whose it is.
   for (std::size_t copy = 0; copy < copies_.size(); ++copy) {
-    [[maybe_unused]] const auto emptied = LimitDisk::remove(*copies_[copy]);
-    [[maybe_unused]] const auto removed = room_->remove(copy_name(copy));
+    [[maybe_unused]] const auto emptied = BaselineDisk::remove(*copies_[copy]);
+    [[maybe_unused]] const auto removed = scratch_->remove(copy_name(copy));
   }
-  if (room_) [[maybe_unused]]
-    const auto removed = parent_->remove(room_name_);
+  if (scratch_) [[maybe_unused]]
+    const auto removed = parent_->remove(scratch_name_);
 }
 
-Result<LimitMode> LimitRig::mode_for(const Workload& workload) {
-  if (options_.kind == Files::kFresh) return LimitMode::kGrowing;
+Result<BaselineMode> BaselineRig::mode_for(const Workload& workload) {
+  if (options_.kind == Files::kFresh) return BaselineMode::kGrowing;
   // About half of what is in flight is flushed while the other half gathers.
   const std::size_t flush_bytes =
       std::clamp(workload.record_bytes * workload.in_flight / workload.groups / 2,
                  storage::kBlockBytes, kBenchBatchBytes * 2);
   const auto known = modes_.find(flush_bytes);
   if (known != modes_.end()) return known->second;
-  TRY_ASSIGN(mode, LimitDisk::better_mode(*copies_.front(), flush_bytes));
+  TRY_ASSIGN(mode, BaselineDisk::better_mode(*copies_.front(), flush_bytes));
   modes_[flush_bytes] = mode;
   return mode;
 }
 
-Result<RunResult> LimitRig::run(const Workload& workload, const std::atomic<bool>& interrupted) {
+Result<RunResult> BaselineRig::run(const Workload& workload, const std::atomic<bool>& interrupted) {
   CHECK(workload.groups <= options_.files);
   TRY_ASSIGN(mode, mode_for(workload));
-  std::vector<std::unique_ptr<LimitServer>> servers;
+  std::vector<std::unique_ptr<BaselineServer>> servers;
   std::vector<std::uint16_t> followers;
   for (std::size_t copy = copies_.size(); copy-- > 1;) {
     TRY_ASSIGN(follower,
-               LimitServer::start(*copies_[copy],
-                                  {.files = workload.groups, .mode = mode, .followers = {}}));
+               BaselineServer::start(*copies_[copy],
+                                     {.files = workload.groups, .mode = mode, .followers = {}}));
     followers.push_back(follower->port());
     servers.push_back(std::move(follower));
   }
-  TRY_ASSIGN(leader,
-             LimitServer::start(*copies_.front(),
-                                {.files = workload.groups, .mode = mode, .followers = followers}));
+  TRY_ASSIGN(leader, BaselineServer::start(
+                         *copies_.front(),
+                         {.files = workload.groups, .mode = mode, .followers = followers}));
   const std::uint16_t port = leader->port();
   // Stopped first, before the followers it talks to.
   servers.push_back(std::move(leader));
-  TRY_ASSIGN(socket, LimitSocket::connect(port));
-  LimitLoad load(std::move(socket), workload);
+  TRY_ASSIGN(socket, BaselineSocket::connect(port));
+  BaselineLoad load(std::move(socket), workload);
   auto result = load.run(
       [&servers] {
         double seconds = 0;
@@ -332,7 +332,7 @@ Result<RunResult> LimitRig::run(const Workload& workload, const std::atomic<bool
   const std::optional<Error> failure = servers.back()->failure();
   while (!servers.empty()) servers.pop_back();
   if (failure) return std::unexpected(*failure);
-  if (result) result->note = limit_mode_name(mode);
+  if (result) result->note = baseline_mode_name(mode);
   return result;
 }
 

@@ -18,7 +18,7 @@
 
 namespace lignum::cli {
 
-class LimitRig {
+class BaselineRig {
  public:
   enum class Files : std::uint8_t { kRecycled, kFresh };
   struct Options {
@@ -31,11 +31,11 @@ class LimitRig {
   static constexpr std::size_t kReplicasMax = 7;
 
   // Creates the files: 64 MiB for each file and replica.
-  [[nodiscard]] static Result<std::unique_ptr<LimitRig>> make(Options options);
+  [[nodiscard]] static Result<std::unique_ptr<BaselineRig>> make(Options options);
   // Removes the files.
-  ~LimitRig();
-  LimitRig(const LimitRig&) = delete;
-  LimitRig& operator=(const LimitRig&) = delete;
+  ~BaselineRig();
+  BaselineRig(const BaselineRig&) = delete;
+  BaselineRig& operator=(const BaselineRig&) = delete;
 
   // Starts servers, runs the workload and stops them. workload.groups must be at most
   // Options::files.
@@ -43,16 +43,16 @@ class LimitRig {
                                       const std::atomic<bool>& interrupted);
 
  private:
-  explicit LimitRig(Options options) : options_(std::move(options)) {}
-  Result<LimitMode> mode_for(const Workload& workload);
+  explicit BaselineRig(Options options) : options_(std::move(options)) {}
+  Result<BaselineMode> mode_for(const Workload& workload);
 
   const Options options_;
   std::unique_ptr<storage::Directory> parent_;
-  std::string room_name_;
-  std::unique_ptr<storage::Directory> room_;
+  std::string scratch_name_;
+  std::unique_ptr<storage::Directory> scratch_;
   std::vector<std::unique_ptr<storage::Directory>> copies_;
   // The faster mode for each size of a flush.
-  std::map<std::size_t, LimitMode> modes_;
+  std::map<std::size_t, BaselineMode> modes_;
 };
 
 }  // namespace lignum::cli

@@ -61,13 +61,13 @@ Error socket_error(const char* what) {
   return {Errc::kIo, std::string(what) + ": " + std::generic_category().message(errno)};
 }
 
-LimitSocket::LimitSocket(Descriptor descriptor) : descriptor_(std::move(descriptor)) {
+BaselineSocket::BaselineSocket(Descriptor descriptor) : descriptor_(std::move(descriptor)) {
   const int on = 1;
   ::setsockopt(fd(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   ::fcntl(fd(), F_SETFL, ::fcntl(fd(), F_GETFL) | O_NONBLOCK);
 }
 
-Result<LimitSocket> LimitSocket::connect(std::uint16_t port) {
+Result<BaselineSocket> BaselineSocket::connect(std::uint16_t port) {
   Descriptor descriptor(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (descriptor.get() < 0) return std::unexpected(socket_error("socket"));
   const sockaddr_in address = loopback(port);
@@ -75,17 +75,17 @@ Result<LimitSocket> LimitSocket::connect(std::uint16_t port) {
       0) {
     return std::unexpected(socket_error("connect on loopback"));
   }
-  return LimitSocket(std::move(descriptor));
+  return BaselineSocket(std::move(descriptor));
 }
 
-void LimitSocket::send(const google::protobuf::MessageLite& header, Payload payload) {
+void BaselineSocket::send(const google::protobuf::MessageLite& header, Payload payload) {
   std::vector<std::byte> head =
       net::encode_message(header, std::span(&payload, payload.empty() ? 0 : 1));
   queued_.emplace_back(std::move(head));
   if (!payload.empty()) queued_.push_back(std::move(payload));
 }
 
-Result<void> LimitSocket::flush() {
+Result<void> BaselineSocket::flush() {
   while (!queued_.empty()) {
     TRY_ASSIGN(taken, send_some());
     if (!taken) return {};
@@ -93,7 +93,7 @@ Result<void> LimitSocket::flush() {
   return {};
 }
 
-Result<bool> LimitSocket::send_some() {
+Result<bool> BaselineSocket::send_some() {
   constexpr std::size_t kSlicesMax = 64;
   std::array<iovec, kSlicesMax> slices{};
   const std::size_t count = std::min(queued_.size(), kSlicesMax);
@@ -124,9 +124,9 @@ Result<bool> LimitSocket::send_some() {
   return true;
 }
 
-Result<bool> LimitSocket::receive() {
-  const std::span<std::byte> room = reader_.prepare();
-  const auto got = ::recv(fd(), room.data(), room.size(), 0);
+Result<bool> BaselineSocket::receive() {
+  const std::span<std::byte> space = reader_.prepare();
+  const auto got = ::recv(fd(), space.data(), space.size(), 0);
   if (got == 0) return false;
   if (got < 0) {
     if (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR) return true;
@@ -136,7 +136,7 @@ Result<bool> LimitSocket::receive() {
   return true;
 }
 
-Result<LimitListener> listen_on_loopback() {
+Result<BaselineListener> listen_on_loopback() {
   constexpr int kBacklog = 16;
   Descriptor descriptor(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (descriptor.get() < 0) return std::unexpected(socket_error("socket"));
@@ -147,7 +147,7 @@ Result<LimitListener> listen_on_loopback() {
       ::getsockname(descriptor.get(), plain, &length) != 0) {
     return std::unexpected(socket_error("listen on loopback"));
   }
-  return LimitListener{.descriptor = std::move(descriptor), .port = ntohs(address.sin_port)};
+  return BaselineListener{.descriptor = std::move(descriptor), .port = ntohs(address.sin_port)};
 }
 
 namespace {
@@ -170,32 +170,33 @@ Result<wire::Response> parse_response(const net::ReceivedMessage& message) {
 
 }  // namespace
 
-Result<std::unique_ptr<LimitServer>> LimitServer::start(storage::Directory& directory,
-                                                        const Options& options) {
+Result<std::unique_ptr<BaselineServer>> BaselineServer::start(storage::Directory& directory,
+                                                              const Options& options) {
   TRY_ASSIGN(listener, listen_on_loopback());
-  std::vector<LimitSocket> followers;
+  std::vector<BaselineSocket> followers;
   for (const std::uint16_t port : options.followers) {
-    TRY_ASSIGN(socket, LimitSocket::connect(port));
+    TRY_ASSIGN(socket, BaselineSocket::connect(port));
     followers.push_back(std::move(socket));
   }
-  std::unique_ptr<LimitServer> server(new LimitServer(std::move(listener), std::move(followers)));
+  std::unique_ptr<BaselineServer> server(
+      new BaselineServer(std::move(listener), std::move(followers)));
   if (server->wake_.get() < 0) return std::unexpected(socket_error("eventfd"));
   server->files_ = options.files;
   TRY_ASSIGN(disk,
-             LimitDisk::open(directory, {.files = options.files,
-                                         .mode = options.mode,
-                                         .wake = [wake = server->wake_.get()] { ring(wake); }}));
+             BaselineDisk::open(directory, {.files = options.files,
+                                            .mode = options.mode,
+                                            .wake = [wake = server->wake_.get()] { ring(wake); }}));
   server->disk_ = std::move(disk);
   server->thread_ = std::thread([raw = server.get()] { raw->run(); });
   return server;
 }
 
-LimitServer::LimitServer(LimitListener listener, std::vector<LimitSocket> followers)
+BaselineServer::BaselineServer(BaselineListener listener, std::vector<BaselineSocket> followers)
     : listener_(std::move(listener)),
       wake_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)),
       followers_(std::move(followers)) {}
 
-LimitServer::~LimitServer() {
+BaselineServer::~BaselineServer() {
   stopping_ = true;
   ring(wake_.get());
   if (thread_.joinable()) thread_.join();
@@ -203,16 +204,16 @@ LimitServer::~LimitServer() {
   disk_.reset();
 }
 
-double LimitServer::cpu_seconds() const {
+double BaselineServer::cpu_seconds() const {
   return thread_cpu_seconds(thread_) + disk_->cpu_seconds();
 }
 
-std::optional<Error> LimitServer::failure() const {
+std::optional<Error> BaselineServer::failure() const {
   const MutexLock lock(mutex_);
   return failure_;
 }
 
-void LimitServer::run() {
+void BaselineServer::run() {
   const Result<void> served = serve_until_stopped();
   if (served) return;
   const MutexLock lock(mutex_);
@@ -221,12 +222,12 @@ void LimitServer::run() {
   connections_.clear();
 }
 
-Result<void> LimitServer::serve_until_stopped() {
+Result<void> BaselineServer::serve_until_stopped() {
   while (!stopping_) TRY(turn());
   return {};
 }
 
-Result<void> LimitServer::turn() {
+Result<void> BaselineServer::turn() {
   std::vector<pollfd> polled = {{.fd = wake_.get(), .events = POLLIN, .revents = 0},
                                 {.fd = listener_.descriptor.get(), .events = POLLIN, .revents = 0}};
   const auto watch = [&polled](int fd, bool writing) {
@@ -234,7 +235,7 @@ Result<void> LimitServer::turn() {
                       .events = static_cast<std::int16_t>(POLLIN | (writing ? POLLOUT : 0)),
                       .revents = 0});
   };
-  for (const LimitSocket& follower : followers_) watch(follower.fd(), follower.wants_write());
+  for (const BaselineSocket& follower : followers_) watch(follower.fd(), follower.wants_write());
   const std::size_t connections = connections_.size();
   for (const auto& connection : connections_) {
     // poll() passes over a negative descriptor.
@@ -252,7 +253,7 @@ Result<void> LimitServer::turn() {
   for (const std::uint64_t ticket : completed) confirm(ticket);
   if (polled[1].revents != 0) TRY(accept_one());
   std::size_t at = 2;
-  for (LimitSocket& follower : followers_) {
+  for (BaselineSocket& follower : followers_) {
     if ((polled[at++].revents & ~POLLOUT) != 0) TRY(hear(follower));
   }
   for (std::size_t connection = 0; connection < connections; ++connection) {
@@ -261,15 +262,15 @@ Result<void> LimitServer::turn() {
   return flush_all();
 }
 
-Result<void> LimitServer::accept_one() {
+Result<void> BaselineServer::accept_one() {
   Descriptor descriptor(::accept4(listener_.descriptor.get(), nullptr, nullptr, SOCK_CLOEXEC));
   if (descriptor.get() < 0 || connections_.size() >= kConnectionsMax) return {};
-  connections_.push_back(std::make_unique<LimitSocket>(std::move(descriptor)));
+  connections_.push_back(std::make_unique<BaselineSocket>(std::move(descriptor)));
   return {};
 }
 
-Result<void> LimitServer::serve(std::size_t connection) {
-  LimitSocket& socket = *connections_[connection];
+Result<void> BaselineServer::serve(std::size_t connection) {
+  BaselineSocket& socket = *connections_[connection];
   const auto open = socket.receive();
   if (!open || !*open) {
     connections_[connection].reset();
@@ -282,7 +283,7 @@ Result<void> LimitServer::serve(std::size_t connection) {
   }
 }
 
-Result<void> LimitServer::admit(std::size_t connection, const net::ReceivedMessage& message) {
+Result<void> BaselineServer::admit(std::size_t connection, const net::ReceivedMessage& message) {
   wire::Request request;
   if (!request.ParseFromArray(message.header.data(), static_cast<int>(message.header.size())) ||
       !request.has_append() || request.append().stream() >= files_) {
@@ -294,12 +295,12 @@ Result<void> LimitServer::admit(std::size_t connection, const net::ReceivedMessa
   const std::uint64_t ticket = next_ticket_++;
   pending_[ticket] = {.connection = connection, .request = request.id(), .copies = 0};
   request.set_id(ticket);
-  for (LimitSocket& follower : followers_) follower.send(request, message.payload);
+  for (BaselineSocket& follower : followers_) follower.send(request, message.payload);
   disk_->write(request.append().stream(), message.payload, ticket);
   return {};
 }
 
-Result<void> LimitServer::hear(LimitSocket& follower) {
+Result<void> BaselineServer::hear(BaselineSocket& follower) {
   TRY_ASSIGN(open, follower.receive());
   if (!open) return fail(Errc::kUnavailable, "a follower of the limit has stopped");
   while (true) {
@@ -310,7 +311,7 @@ Result<void> LimitServer::hear(LimitSocket& follower) {
   }
 }
 
-void LimitServer::confirm(std::uint64_t ticket) {
+void BaselineServer::confirm(std::uint64_t ticket) {
   const auto found = pending_.find(ticket);
   if (found == pending_.end()) return;
   Pending& pending = found->second;
@@ -324,8 +325,8 @@ void LimitServer::confirm(std::uint64_t ticket) {
   if (pending.copies == copies) pending_.erase(found);
 }
 
-Result<void> LimitServer::flush_all() {
-  for (LimitSocket& follower : followers_) TRY(follower.flush());
+Result<void> BaselineServer::flush_all() {
+  for (BaselineSocket& follower : followers_) TRY(follower.flush());
   for (auto& connection : connections_) {
     if (connection && !connection->flush()) connection.reset();
   }

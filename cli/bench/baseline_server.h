@@ -47,11 +47,11 @@ class Descriptor {
 // Returns kUnavailable or kIo with the text "what: text of errno".
 [[nodiscard]] Error socket_error(const char* what);
 
-class LimitSocket {
+class BaselineSocket {
  public:
   // Takes a connected stream socket, and sets it to non-blocking and TCP_NODELAY.
-  explicit LimitSocket(Descriptor descriptor);
-  [[nodiscard]] static Result<LimitSocket> connect(std::uint16_t port);
+  explicit BaselineSocket(Descriptor descriptor);
+  [[nodiscard]] static Result<BaselineSocket> connect(std::uint16_t port);
 
   [[nodiscard]] int fd() const { return descriptor_.get(); }
   // True if flush() could not send everything: poll until the socket is writable.
@@ -77,37 +77,37 @@ class LimitSocket {
 };
 
 // A socket that listens on loopback, on any free port.
-struct LimitListener {
+struct BaselineListener {
   Descriptor descriptor;
   std::uint16_t port = 0;
 };
-[[nodiscard]] Result<LimitListener> listen_on_loopback();
+[[nodiscard]] Result<BaselineListener> listen_on_loopback();
 
 // A minimal server that `bench limit` measures: it shows how fast a node could be with this disk
 // and network. It checks the CRC of each batch, writes it to disk, and then replies. The additional
 // time of a real node is the cost of order, recovery, terms and deduplication.
 //
-//     request (net/wire) -> CRC of message and batch -> LimitDisk (group commit, fdatasync)
+//     request (net/wire) -> CRC of message and batch -> BaselineDisk (group commit, fdatasync)
 //                                     \-> followers, the same bytes over loopback
 //     reply when a majority of the copies is on disk (its own counts after its own flush)
 //
-// A follower is another LimitServer in this process with its own files. One thread serves all
+// A follower is another BaselineServer in this process with its own files. One thread serves all
 // connections. Listens on loopback only.
-class LimitServer {
+class BaselineServer {
  public:
   struct Options {
     std::size_t files = 1;
-    LimitMode mode = LimitMode::kDirect;
+    BaselineMode mode = BaselineMode::kDirect;
     // Ports of the followers.
     std::vector<std::uint16_t> followers;
   };
 
   // Opens the files, connects to the followers, listens on any port and starts the thread.
-  [[nodiscard]] static Result<std::unique_ptr<LimitServer>> start(storage::Directory& directory,
-                                                                  const Options& options);
-  ~LimitServer();
-  LimitServer(const LimitServer&) = delete;
-  LimitServer& operator=(const LimitServer&) = delete;
+  [[nodiscard]] static Result<std::unique_ptr<BaselineServer>> start(storage::Directory& directory,
+                                                                     const Options& options);
+  ~BaselineServer();
+  BaselineServer(const BaselineServer&) = delete;
+  BaselineServer& operator=(const BaselineServer&) = delete;
 
   [[nodiscard]] std::uint16_t port() const { return listener_.port; }
   // CPU time of its threads so far.
@@ -123,24 +123,24 @@ class LimitServer {
     std::size_t copies = 0;
   };
 
-  LimitServer(LimitListener listener, std::vector<LimitSocket> followers);
+  BaselineServer(BaselineListener listener, std::vector<BaselineSocket> followers);
   void run();
   Result<void> serve_until_stopped();
   Result<void> turn();
   Result<void> accept_one();
   Result<void> serve(std::size_t connection);
   Result<void> admit(std::size_t connection, const net::ReceivedMessage& message);
-  Result<void> hear(LimitSocket& follower);
+  Result<void> hear(BaselineSocket& follower);
   Result<void> flush_all();
   void confirm(std::uint64_t ticket);
 
-  LimitListener listener_;
+  BaselineListener listener_;
   Descriptor wake_;
-  std::unique_ptr<LimitDisk> disk_;
+  std::unique_ptr<BaselineDisk> disk_;
   std::size_t files_ = 0;
-  std::vector<LimitSocket> followers_;
+  std::vector<BaselineSocket> followers_;
   // Closed connections remain as entries, because pending appends refer to connections by index.
-  std::vector<std::unique_ptr<LimitSocket>> connections_;
+  std::vector<std::unique_ptr<BaselineSocket>> connections_;
   std::unordered_map<std::uint64_t, Pending> pending_;
   std::uint64_t next_ticket_ = 0;
   std::uint64_t next_offset_ = 0;

@@ -27,29 +27,29 @@
 
 namespace lignum::cli {
 
-void AckLedger::acknowledged(std::size_t lane, std::uint64_t offset, std::uint64_t number) {
+void AckVerifier::acknowledged(std::size_t shard, std::uint64_t offset, std::uint64_t number) {
   ++acknowledged_;
   if (acknowledged_ - unchecked_ > kEntriesMax) {
     ++unchecked_;
     return;
   }
-  lanes_[lane].push_back({.offset = offset, .number = number});
+  shards_[shard].push_back({.offset = offset, .number = number});
 }
 
-void AckLedger::found(std::size_t lane, std::uint64_t offset, std::optional<std::uint64_t> number) {
+void AckVerifier::found(std::size_t shard, std::uint64_t offset,
+                        std::optional<std::uint64_t> number) {
   if (!number) return;
   if (!std::exchange(sorted_, true)) {
-    for (auto& promises : lanes_) std::ranges::sort(promises);
+    for (auto& acks : shards_) std::ranges::sort(acks);
   }
-  auto& promises = lanes_[lane];
-  const auto promise =
-      std::ranges::lower_bound(promises, Promise{.offset = offset, .number = *number});
-  if (promise == promises.end() || promise->offset != offset || promise->number != *number) return;
+  auto& acks = shards_[shard];
+  const auto promise = std::ranges::lower_bound(acks, Ack{.offset = offset, .number = *number});
+  if (promise == acks.end() || promise->offset != offset || promise->number != *number) return;
   // A second record at this offset counts as none.
   if (!std::exchange(promise->kept, true)) ++kept_;
 }
 
-AckLedger::Result AckLedger::result() const {
+AckVerifier::Result AckVerifier::result() const {
   return {.acknowledged = acknowledged_,
           .kept = kept_,
           .broken = acknowledged_ - unchecked_ - kept_,
@@ -124,22 +124,22 @@ Result<void> BenchStreams::remove(Client& client) {
 }
 
 AppendLoad::AppendLoad(Client& client, std::vector<std::string> streams, const Workload& workload,
-                       AckLedger* ledger)
+                       AckVerifier* verifier)
     : client_(client),
       streams_(std::move(streams)),
       workload_(workload),
-      ledger_(ledger),
+      verifier_(verifier),
       slots_(workload.in_flight),
       starters_value_(workload.record_bytes),
       callbacks_value_(workload.record_bytes),
-      tally_(workload, BenchClock::now()) {}
+      stats_(workload, BenchClock::now()) {}
 
 Result<RunResult> AppendLoad::run(const ServerCpu& cpu, const std::atomic<bool>& interrupted) {
   const auto start_time = BenchClock::now();
-  const Tally clock(workload_, start_time);
+  const RunStats clock(workload_, start_time);
   {
     const MutexLock lock(mutex_);
-    tally_ = clock;
+    stats_ = clock;
     for (std::size_t slot = slots_.size(); slot > 0; --slot) free_.push_back(slot - 1);
   }
   std::optional<Schedule> schedule;
@@ -161,7 +161,7 @@ Result<RunResult> AppendLoad::run(const ServerCpu& cpu, const std::atomic<bool>&
   while (outstanding_ > 0) changed_.wait(mutex_);
   if (failure_) return std::unexpected(*failure_);
   if (interrupted) return fail(Errc::kCancelled, "interrupted");
-  RunResult result = tally_.result();
+  RunResult result = stats_.result();
   if (cpu_begin && cpu_end) result.server_cpu_seconds = *cpu_end - *cpu_begin;
   return result;
 }
@@ -173,9 +173,9 @@ void AppendLoad::start_all() {
     slots = std::exchange(free_, {});
     outstanding_ = slots.size();
   }
-  std::size_t lane = 0;
+  std::size_t shard = 0;
   for (const std::uint64_t slot : slots) {
-    start(slot, lane++ % streams_.size(), BenchClock::now(), starters_value_);
+    start(slot, shard++ % streams_.size(), BenchClock::now(), starters_value_);
   }
 }
 
@@ -222,12 +222,12 @@ bool AppendLoad::wait_until(BenchClock::time_point deadline) {
   return !failure_;
 }
 
-void AppendLoad::start(std::uint64_t slot, std::size_t lane, BenchClock::time_point due,
+void AppendLoad::start(std::uint64_t slot, std::size_t shard, BenchClock::time_point due,
                        BenchValue& value) {
   Slot& mine = slots_[slot];
-  mine = {.started = due, .number = next_number_.fetch_add(1), .lane = lane};
+  mine = {.started = due, .number = next_number_.fetch_add(1), .shard = shard};
   const auto appended = client_.append_view(
-      streams_[lane],
+      streams_[shard],
       {.time = {}, .key = {}, .value = value.with(mine.number), .level = {}, .fields = {}}, *this,
       slot);
   if (!appended) {
@@ -244,7 +244,7 @@ void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<A
   bool restart = !workload_.rate && first.has_value() && !ending_;
   {
     const MutexLock lock(mutex_);
-    restart = restart && now < tally_.end();
+    restart = restart && now < stats_.end();
     if (!first) {
       if (!failure_) failure_ = first.error();
       ending_ = true;
@@ -252,8 +252,8 @@ void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<A
       std::uint64_t offset = first->offset.value();
       for (const std::uint64_t tag : tags) {
         const Slot& slot = slots_[tag];
-        tally_.acknowledged(slot.started, now);
-        if (ledger_ != nullptr) ledger_->acknowledged(slot.lane, offset++, slot.number);
+        stats_.acknowledged(slot.started, now);
+        if (verifier_ != nullptr) verifier_->acknowledged(slot.shard, offset++, slot.number);
       }
     }
     if (!restart) {
@@ -268,13 +268,13 @@ void AppendLoad::on_appended(std::span<const std::uint64_t> tags, const Result<A
   // Fewer records in flight than lanes would leave some lanes without any.
   const std::size_t step = slots_.size() < streams_.size() ? 1 : 0;
   for (const std::uint64_t tag : tags) {
-    start(tag, (slots_[tag].lane + step) % streams_.size(), now, callbacks_value_);
+    start(tag, (slots_[tag].shard + step) % streams_.size(), now, callbacks_value_);
   }
 }
 
 namespace {
 
-constexpr std::chrono::milliseconds kPatience{1000};
+constexpr std::chrono::milliseconds kTimeout{1000};
 // Glances at the interruption are not free.
 constexpr std::uint64_t kGlanceEvery = 4096;
 
@@ -287,7 +287,7 @@ Result<void> for_each_record(Client& client, const std::string& stream,
   options.skip_gaps = true;
   TRY_ASSIGN(tail, client.tail(std::move(options)));
   for (std::uint64_t items = 0;; ++items) {
-    TRY_ASSIGN(item, tail->next(kPatience));
+    TRY_ASSIGN(item, tail->next(kTimeout));
     if (const auto* record = std::get_if<ReadRecord>(&item)) {
       visit(*record);
     } else if (std::holds_alternative<Tail::End>(item)) {
@@ -313,11 +313,11 @@ Result<RunResult> run_read_load(Client& client, const std::string& stream,
   return result;
 }
 
-Result<void> read_back(Client& client, const std::vector<std::string>& streams, AckLedger& ledger,
-                       const std::atomic<bool>& interrupted) {
-  for (std::size_t lane = 0; lane < streams.size(); ++lane) {
-    TRY(for_each_record(client, streams[lane], interrupted, [&](const ReadRecord& record) {
-      ledger.found(lane, record.offset.value(), BenchValue::number_in(record.value));
+Result<void> read_back(Client& client, const std::vector<std::string>& streams,
+                       AckVerifier& verifier, const std::atomic<bool>& interrupted) {
+  for (std::size_t shard = 0; shard < streams.size(); ++shard) {
+    TRY(for_each_record(client, streams[shard], interrupted, [&](const ReadRecord& record) {
+      verifier.found(shard, record.offset.value(), BenchValue::number_in(record.value));
     }));
   }
   return {};

@@ -25,16 +25,16 @@ namespace lignum::cli {
 // Remembers the acknowledged records of a benchmark: the number in each record and its offset.
 // After everything was read back, each record must be at its offset. Used by one thread.
 
-class AckLedger {
+class AckVerifier {
  public:
   // Number of records that are remembered. Further ones are only counted, as `unchecked`.
   static constexpr std::size_t kEntriesMax = std::size_t{32} << 20;
 
-  explicit AckLedger(std::size_t lanes) : lanes_(lanes) {}
+  explicit AckVerifier(std::size_t shards) : shards_(shards) {}
 
-  void acknowledged(std::size_t lane, std::uint64_t offset, std::uint64_t number);
+  void acknowledged(std::size_t shard, std::uint64_t offset, std::uint64_t number);
   // Called for each record that was read back.
-  void found(std::size_t lane, std::uint64_t offset, std::optional<std::uint64_t> number);
+  void found(std::size_t shard, std::uint64_t offset, std::optional<std::uint64_t> number);
 
   struct Result {
     std::uint64_t acknowledged = 0;
@@ -48,16 +48,16 @@ class AckLedger {
   [[nodiscard]] Result result() const;
 
  private:
-  struct Promise {
+  struct Ack {
     std::uint64_t offset = 0;
     std::uint64_t number = 0;
     bool kept = false;
-    auto operator<=>(const Promise&) const = default;
+    auto operator<=>(const Ack&) const = default;
   };
 
   // The records of each lane, in the order of their acknowledgements; sorted when the first record
   // is read back. In deques, because adding to a vector would sometimes copy all of it.
-  std::vector<std::deque<Promise>> lanes_;
+  std::vector<std::deque<Ack>> shards_;
   bool sorted_ = false;
   std::uint64_t acknowledged_ = 0;
   std::uint64_t kept_ = 0;
@@ -100,9 +100,9 @@ class AppendLoad final : public AppendListener {
   // Returns the CPU seconds of the server so far; empty if they are unknown.
   using ServerCpu = std::function<std::optional<double>()>;
 
-  // One lane for each stream, which has one shard. `ledger` may be null.
+  // One lane for each stream, which has one shard. `verifier` may be null.
   AppendLoad(Client& client, std::vector<std::string> streams, const Workload& workload,
-             AckLedger* ledger);
+             AckVerifier* verifier);
 
   // Runs to the end of the measured time, and until all appends have outcomes. The first failed
   // append ends the run with its error.
@@ -116,11 +116,11 @@ class AppendLoad final : public AppendListener {
   struct Slot {
     BenchClock::time_point started;
     std::uint64_t number = 0;
-    std::size_t lane = 0;
+    std::size_t shard = 0;
   };
 
   // Appends a record with this slot. After an error the slot is free again, and the run ends.
-  void start(std::uint64_t slot, std::size_t lane, BenchClock::time_point due, BenchValue& value);
+  void start(std::uint64_t slot, std::size_t shard, BenchClock::time_point due, BenchValue& value);
   void start_all();
   // Runs until the deadline, an interruption or a failure. Starts the records of `schedule`, which
   // is null in a closed loop.
@@ -133,7 +133,7 @@ class AppendLoad final : public AppendListener {
   Client& client_;
   const std::vector<std::string> streams_;
   const Workload workload_;
-  AckLedger* const ledger_;
+  AckVerifier* const verifier_;
   std::vector<Slot> slots_;
   // One for the thread that starts records, one for the callbacks.
   BenchValue starters_value_;
@@ -143,7 +143,7 @@ class AppendLoad final : public AppendListener {
 
   Mutex mutex_;
   ConditionVariable changed_;
-  Tally tally_ GUARDED_BY(mutex_);
+  RunStats stats_ GUARDED_BY(mutex_);
   std::vector<std::uint64_t> free_ GUARDED_BY(mutex_);
   std::size_t outstanding_ GUARDED_BY(mutex_) = 0;
   std::optional<Error> failure_ GUARDED_BY(mutex_);
@@ -156,6 +156,6 @@ class AppendLoad final : public AppendListener {
 
 // Reads the streams, each with one shard, and compares them with the lanes of the ledger.
 [[nodiscard]] Result<void> read_back(Client& client, const std::vector<std::string>& streams,
-                                     AckLedger& ledger, const std::atomic<bool>& interrupted);
+                                     AckVerifier& verifier, const std::atomic<bool>& interrupted);
 
 }  // namespace lignum::cli

@@ -133,9 +133,9 @@ class BenchValue {
 };
 
 // Ignores acknowledgements before `begin` (the warm-up), and from `end` on.
-class Tally {
+class RunStats {
  public:
-  Tally(const Workload& workload, BenchClock::time_point start)
+  RunStats(const Workload& workload, BenchClock::time_point start)
       : begin_(start + workload.warmup),
         end_(begin_ + workload.duration),
         record_bytes_(workload.record_bytes) {}

@@ -75,13 +75,14 @@ first Ctrl-C does not end it before the end of the input.)";
 
 }  // namespace
 
-void JoinArguments::declare(CLI::App& verb, const std::string& usual) {
-  verb.add_option("--multiline", multiline,
-                  "auto: stack traces and indented lines belong to the line before them; off: each "
-                  "line is a record [" +
-                      usual + "]");
-  verb.add_option("--record-starts", record_starts,
-                  "A record starts at each line that matches this RE2 pattern: '^\\d{4}-'");
+void JoinArguments::declare(CLI::App& command, const std::string& usual) {
+  command.add_option(
+      "--multiline", multiline,
+      "auto: stack traces and indented lines belong to the line before them; off: each "
+      "line is a record [" +
+          usual + "]");
+  command.add_option("--record-starts", record_starts,
+                     "A record starts at each line that matches this RE2 pattern: '^\\d{4}-'");
 }
 
 Result<JoinRule> resolve(const JoinArguments& arguments, JoinRule::Kind usual,
@@ -221,69 +222,71 @@ Result<void> check_keep_shards(const AppendArguments& arguments) {
 }
 
 // The fields and the key of every record must leave room for its value.
-Result<void> check_common_parts(const intake::InputOptions& input) {
-  constexpr std::size_t kBytesMax = kRecordBytesMax / 4;
+Result<void> check_common_fields(const intake::InputOptions& input) {
+  constexpr std::size_t kCommonBytesMax = kRecordBytesMax / 4;
   constexpr std::size_t kFieldsMax = kRecordHeadersMax / 2;
   std::size_t bytes = input.key ? input.key->size() : 0;
   for (const Field& field : input.fields) bytes += field.name.size() + field.value.size();
-  if (bytes <= kBytesMax && input.fields.size() <= kFieldsMax) return {};
+  if (bytes <= kCommonBytesMax && input.fields.size() <= kFieldsMax) return {};
   return fail(Errc::kTooLarge, fmt::format("-k and -F: at most {} and {} fields on every record",
-                                           human_bytes(kBytesMax), kFieldsMax));
+                                           human_bytes(kCommonBytesMax), kFieldsMax));
 }
 
 }  // namespace
 
 void AppendArguments::declare(CLI::App& app) {
-  CLI::App* verb = app.add_subcommand("append", "Append lines, items or JSON objects to a stream");
-  verb->add_option("STREAM", options.stream, "The stream (STREAM/SHARD with --expect-offset)")
+  CLI::App* command =
+      app.add_subcommand("append", "Append lines, items or JSON objects to a stream");
+  command->add_option("STREAM", options.stream, "The stream (STREAM/SHARD with --expect-offset)")
       ->required();
-  verb->add_option("FILE", options.files, "Files; '-' or none: standard input");
-  declare_flags(verb);
-  join.declare(*verb, "off");
-  verb->footer(kAppendHelp);
+  command->add_option("FILE", options.files, "Files; '-' or none: standard input");
+  declare_flags(command);
+  join.declare(*command, "off");
+  command->footer(kAppendHelp);
 }
 
-void AppendArguments::declare_flags(CLI::App* verb) {
-  verb->add_flag("-0,--null", null, "Items end with NUL instead of newline");
-  verb->add_flag("--json", json,
-                 "Each line is a JSON object: message, level and time are "
-                 "taken from it, other members become fields");
-  verb->add_flag("--records", records, "Each line is a record as printed by 'read -o json'");
-  verb->add_flag("--keep-shards", options.input.keep_shards,
-                 "With --records: append each record to the shard that it was read from");
-  verb->add_flag("--strict", options.input.strict,
-                 "Stop at the first line that cannot be parsed or is over 1 MiB");
-  verb->add_flag("--syslog", options.input.syslog, "Lines begin with a syslog <PRI>");
-  verb->add_option("-k,--key", key,
-                   "Key of the records; records with the same key keep their order");
-  verb->add_option("--key-field", key_field, "With --json: the member with the key");
-  verb->add_option("-l,--level", level,
-                   "Level of records that have none: a name or a syslog number");
-  verb->add_option("-F,--field", fields,
+void AppendArguments::declare_flags(CLI::App* command) {
+  command->add_flag("-0,--null", null, "Items end with NUL instead of newline");
+  command->add_flag("--json", json,
+                    "Each line is a JSON object: message, level and time are "
+                    "taken from it, other members become fields");
+  command->add_flag("--records", records, "Each line is a record as printed by 'read -o json'");
+  command->add_flag("--keep-shards", options.input.keep_shards,
+                    "With --records: append each record to the shard that it was read from");
+  command->add_flag("--strict", options.input.strict,
+                    "Stop at the first line that cannot be parsed or is over 1 MiB");
+  command->add_flag("--syslog", options.input.syslog, "Lines begin with a syslog <PRI>");
+  command->add_option("-k,--key", key,
+                      "Key of the records; records with the same key keep their order");
+  command->add_option("--key-field", key_field, "With --json: the member with the key");
+  command->add_option("-l,--level", level,
+                      "Level of records that have none: a name or a syslog number");
+  command
+      ->add_option("-F,--field", fields,
                    "Add the field name=value to every record; may be repeated")
       ->expected(1)
       ->take_all()
       ->allow_extra_args(false);
-  verb->add_flag("--raw", options.input.raw,
-                 "Keep lines as they are: recognise no level, no time and no container runtime");
-  verb->add_option("--levels", levels,
-                   "Whose numbers the levels are: pino, python, syslog or otel [recognised]");
-  verb->add_option("--level-field", level_field,
-                   "With --json: the member with the level [the usual names]");
-  verb->add_option("--time-field", time_field,
-                   "With --json: the member with the time [the usual names]");
-  verb->add_option("--message-field", message_field,
-                   "With --json: the member with the message [the usual names]");
-  verb->add_option("--expect-offset", expect_offset,
-                   "Append the input as one batch, only if this is the shard's next offset");
-  verb->add_option("-z,--compress", options.compression, "none, gzip, snappy, lz4 or zstd");
-  verb->add_option("--batch", batch, "Largest batch, at most 7MiB [256KiB]");
-  verb->add_option("--linger", linger, "Wait this long for a batch to fill [0s]");
-  verb->add_option("--deadline", deadline,
-                   "Give up a record that is not stored after this time [30s; pipe: no limit]");
-  verb->add_flag("--create", options.create, "Create the stream if it does not exist");
-  verb->add_flag("--tee", options.tee, "Copy the appended items to standard output");
-  verb->add_option("-o,--output", output, "json: print an acknowledgement for each record");
+  command->add_flag("--raw", options.input.raw,
+                    "Keep lines as they are: recognise no level, no time and no container runtime");
+  command->add_option("--levels", levels,
+                      "Whose numbers the levels are: pino, python, syslog or otel [recognised]");
+  command->add_option("--level-field", level_field,
+                      "With --json: the member with the level [the usual names]");
+  command->add_option("--time-field", time_field,
+                      "With --json: the member with the time [the usual names]");
+  command->add_option("--message-field", message_field,
+                      "With --json: the member with the message [the usual names]");
+  command->add_option("--expect-offset", expect_offset,
+                      "Append the input as one batch, only if this is the shard's next offset");
+  command->add_option("-z,--compress", options.compression, "none, gzip, snappy, lz4 or zstd");
+  command->add_option("--batch", batch, "Largest batch, at most 7MiB [256KiB]");
+  command->add_option("--linger", linger, "Wait this long for a batch to fill [0s]");
+  command->add_option("--deadline", deadline,
+                      "Give up a record that is not stored after this time [30s; pipe: no limit]");
+  command->add_flag("--create", options.create, "Create the stream if it does not exist");
+  command->add_flag("--tee", options.tee, "Copy the appended items to standard output");
+  command->add_option("-o,--output", output, "json: print an acknowledgement for each record");
 }
 
 Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind usual) {
@@ -318,7 +321,7 @@ Result<AppendOptions> resolve(const AppendArguments& arguments, JoinRule::Kind u
     options.input.fields.push_back(
         {.name = field.substr(0, equals), .value = field.substr(equals + 1)});
   }
-  TRY(check_common_parts(options.input));
+  TRY(check_common_fields(options.input));
   if (!codec_from_name(options.compression)) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' is not a codec; use none, gzip, snappy, lz4 or zstd",
@@ -360,24 +363,24 @@ class BatchInput {
          .strict = intake::is_strict(options_.input),
          .raw = options_.input.raw});
     JoinedItems joined(items, options_.rule);
-    const auto place = [&](std::size_t item) {
-      return InputPlace{.file = file, .item = item, .format = options_.input.format};
+    const auto position = [&](std::size_t item) {
+      return InputPosition{.file = file, .item = item, .format = options_.input.format};
     };
     intake_.next_file();
     for (;;) {
       const auto next = joined.next();
       if (interrupted_.load()) return {};
-      if (!next) return located(place(joined.next_number()), next.error());
+      if (!next) return located(position(joined.next_number()), next.error());
       const auto& item = *next;
       if (!item) break;
       auto taken = intake_.take(*item);
-      if (!taken) return located(place(joined.number()), taken.error());
-      notes_.note(*taken, place(joined.number()));
+      if (!taken) return located(position(joined.number()), taken.error());
+      notes_.note(*taken, position(joined.number()));
       if (const auto added = add(std::move(taken->records)); !added) {
-        return located(place(joined.number()), added.error());
+        return located(position(joined.number()), added.error());
       }
     }
-    notes_.note(items.left_out(), place(0));
+    notes_.note(items.left_out(), position(0));
     return {};
   }
 
@@ -388,9 +391,9 @@ class BatchInput {
   [[nodiscard]] const InputNotes& notes() const { return notes_; }
 
  private:
-  static std::unexpected<Error> located(const InputPlace& place, const Error& error) {
+  static std::unexpected<Error> located(const InputPosition& position, const Error& error) {
     return fail(error.code(),
-                fmt::format("{}: {}; nothing is appended", place.describe(), error.message()));
+                fmt::format("{}: {}; nothing is appended", position.describe(), error.message()));
   }
 
   Result<void> add(std::vector<Record> records) {
@@ -461,9 +464,9 @@ Outcome append_batch(Session& session, const AppendOptions& options, Offset expe
 // Records read ahead of their acknowledgement; the client's own bound is in bytes.
 constexpr std::uint64_t kOutstandingMax = 100'000;
 // Interval of checks for a signal while append waits for outcomes.
-constexpr std::chrono::milliseconds kLookEvery{100};
+constexpr std::chrono::milliseconds kInputPollInterval{100};
 // How long append waits for outcomes after a second signal.
-constexpr std::chrono::seconds kLastPatience{2};
+constexpr std::chrono::seconds kFinalFlushTimeout{2};
 
 // Standard output, shared by the reader of the input (--tee) and the client's thread (-o json).
 class Output {
@@ -501,26 +504,26 @@ class Appender final : AppendListener {
         output_(session.terminal),
         intake_(options.input, writer_name()) {
     if (options.from_pipe) {
-      watch_ = std::make_unique<OutageWatch>(
-          session.client, tally_, [this](const std::string& text) { output_.status(text); });
+      watch_ = std::make_unique<OutageMonitor>(
+          session.client, stats_, [this](const std::string& text) { output_.status(text); });
     }
   }
 
   // `file`: which of the options' files.
-  std::optional<InputTrouble> append_file(std::size_t file) {
+  std::optional<InputError> append_file(std::size_t file) {
     InputFile input(options_.files.at(file));
     const auto opened = input.open();
     // A signal ends the wait for whoever writes a pipe.
     if (session_.interrupted.load()) return std::nullopt;
-    if (!opened) return InputTrouble{.place = place(file, 0), .error = opened.error()};
-    greet(input);
+    if (!opened) return InputError{.position = position(file, 0), .error = opened.error()};
+    fetch_login_info(input);
     input.stop_when(session_.interrupted);
     ReadAhead nothing_yet(input);
     return append_input(file, input, nothing_yet);
   }
 
   // `input` is open, and a part of it may have been read ahead.
-  std::optional<InputTrouble> append_input(std::size_t file, InputFile& input, ReadAhead& ahead) {
+  std::optional<InputError> append_input(std::size_t file, InputFile& input, ReadAhead& ahead) {
     if (!options_.from_pipe) input.stop_at(&failure_);
     intake::ItemReader items(
         [&ahead](char* buffer, std::size_t bytes) { return ahead.read(buffer, bytes); },
@@ -530,19 +533,19 @@ class Appender final : AppendListener {
     intake_.next_file();
     JoinedItems joined(items, options_.rule);
     input.report_silence(options_.rule.kind != JoinRule::Kind::kOff || options_.rule.containers);
-    auto trouble = append_items(file, joined);
-    notes_.note(items.left_out(), place(file, 0));
-    return trouble;
+    auto input_error = append_items(file, joined);
+    notes_.note(items.left_out(), position(file, 0));
+    return input_error;
   }
 
   // A record has failed for good, and the rest of the input is left unread.
   [[nodiscard]] bool stopped() const { return report_.unread.has_value(); }
 
   // Waits for every outcome. `left`: the files behind the one that is in trouble.
-  Outcome finish(const std::optional<InputTrouble>& trouble, std::span<const std::string> left) {
+  Outcome finish(const std::optional<InputError>& input_error, std::span<const std::string> left) {
     const std::optional<Error> late = await_outcomes();
     watch_.reset();
-    AppendTally::Counts counts = tally_.counts();
+    AppendStats::Counts counts = stats_.counts();
     // All records may have been acknowledged in the last moment.
     if (late && counts.first_error) counts.first_error = late;
     say_summary(counts);
@@ -550,19 +553,20 @@ class Appender final : AppendListener {
       // One unknown record makes the whole outcome unknown.
       const Errc code = counts.any_unknown ? Errc::kUnknownOutcome : counts.first_error->code();
       const std::string missing = report_.explain_missing(counts);
-      if (!trouble) return fail(code, missing);
-      return fail(
-          counts.any_unknown ? code : trouble->error.code(),
-          fmt::format("{}: {}; {}", trouble->place.describe(), trouble->error.message(), missing));
+      if (!input_error) return fail(code, missing);
+      return fail(counts.any_unknown ? code : input_error->error.code(),
+                  fmt::format("{}: {}; {}", input_error->position.describe(),
+                              input_error->error.message(), missing));
     }
-    if (trouble) {
-      return fail(trouble->error.code(), report_.explain(*trouble, counts.acknowledged, left));
+    if (input_error) {
+      return fail(input_error->error.code(),
+                  report_.explain(*input_error, counts.acknowledged, left));
     }
     return session_.interrupted.load() ? ExitCode::kInterrupted : ExitCode::kOk;
   }
 
  private:
-  [[nodiscard]] InputPlace place(std::size_t file, std::size_t item) const {
+  [[nodiscard]] InputPosition position(std::size_t file, std::size_t item) const {
     return {.file = options_.files.at(file), .item = item, .format = options_.input.format};
   }
 
@@ -575,34 +579,35 @@ class Appender final : AppendListener {
       return std::nullopt;
     }
     const auto ended = std::chrono::steady_clock::now();
-    while (!client.flush_for(kLookEvery)) {
-      const std::chrono::milliseconds patience =
-          session_.interrupted.load() ? kLastPatience : deadline_of(options_);
-      std::optional<Error> trouble = client.append_trouble();
+    while (!client.flush_for(kInputPollInterval)) {
+      const std::chrono::milliseconds timeout =
+          session_.interrupted.load() ? kFinalFlushTimeout : deadline_of(options_);
+      std::optional<Error> append_error = client.append_trouble();
       // A halted group needs a repair, and no writer is waiting any more.
-      const bool halted = trouble && trouble->code() == Errc::kHalted;
-      if (!halted && std::chrono::steady_clock::now() - ended < patience) continue;
+      const bool halted = append_error && append_error->code() == Errc::kHalted;
+      if (!halted && std::chrono::steady_clock::now() - ended < timeout) continue;
       client.close();
-      if (trouble) return trouble;
+      if (append_error) return append_error;
       return Error(Errc::kTimeout, fmt::format("not acknowledged {} after the end of the input",
-                                               human_duration(patience)));
+                                               human_duration(timeout)));
     }
     return std::nullopt;
   }
 
-  std::optional<InputTrouble> append_items(std::size_t file, JoinedItems& items) {
+  std::optional<InputError> append_items(std::size_t file, JoinedItems& items) {
     while (!session_.interrupted.load() && !gives_up()) {
       const auto next = items.next();
       // After a signal an incomplete item looks like a complete one.
       if (session_.interrupted.load()) return std::nullopt;
       if (!next && next.error().code() == Errc::kCancelled) break;
       if (!next)
-        return InputTrouble{.place = place(file, items.next_number()), .error = next.error()};
+        return InputError{.position = position(file, items.next_number()), .error = next.error()};
       const std::optional<intake::Item>& item = *next;
       if (!item) return std::nullopt;
       const auto sent = append_item(*item, file, items);
       if (!sent && sent.error().code() == Errc::kCancelled) return std::nullopt;
-      if (!sent) return InputTrouble{.place = place(file, items.number()), .error = sent.error()};
+      if (!sent)
+        return InputError{.position = position(file, items.number()), .error = sent.error()};
     }
     if (gives_up()) report_.unread = {.file = file, .item = items.next_number()};
     return std::nullopt;
@@ -611,7 +616,7 @@ class Appender final : AppendListener {
   // kCancelled after an interruption.
   Result<void> append_item(const intake::Item& item, std::size_t file, const JoinedItems& items) {
     TRY_ASSIGN(taken, intake_.take(item));
-    notes_.note(taken, place(file, items.number()));
+    notes_.note(taken, position(file, items.number()));
     tell_progress();
     for (const Record& record : taken.records) {
       TRY(check_shard(record));
@@ -630,10 +635,10 @@ class Appender final : AppendListener {
   }
 
   // A record of a file has failed, so nothing more is appended.
-  [[nodiscard]] bool gives_up() { return !options_.from_pipe && tally_.broken(); }
+  [[nodiscard]] bool gives_up() { return !options_.from_pipe && stats_.broken(); }
 
   // Tells whoever types the input how it ends.
-  void greet(const InputFile& input) {
+  void fetch_login_info(const InputFile& input) {
     typed_ = input.is_terminal();
     // Through the lock: acks of the file before this one may still be on their way to the output.
     if (typed_) output_.status("appending what you type, line by line; Ctrl-D ends it");
@@ -656,10 +661,10 @@ class Appender final : AppendListener {
     if (now - told_ < kEvery) return;
     told_ = now;
     output_.progress(
-        fmt::format("{} acknowledged", counted_records(tally_.progress().acknowledged)));
+        fmt::format("{} acknowledged", counted_records(stats_.progress().acknowledged)));
   }
 
-  void say_summary(const AppendTally::Counts& counts) {
+  void say_summary(const AppendStats::Counts& counts) {
     std::string summary = counted_records(counts.acknowledged) + " appended to " + options_.stream;
     if (!counts.failed.empty()) summary += fmt::format(", {} failed", counts.failed.size());
     if (!counts.unknown.empty()) {
@@ -675,16 +680,16 @@ class Appender final : AppendListener {
   // kCancelled: a signal arrived before there was room for the record.
   Result<void> send(const Record& record, std::size_t file, std::size_t item) {
     const auto interrupted = [this] { return session_.interrupted.load(); };
-    while (!tally_.wait_below(kOutstandingMax, kLookEvery)) {
+    while (!stats_.wait_below(kOutstandingMax, kInputPollInterval)) {
       if (interrupted()) return fail(Errc::kCancelled, "interrupted");
     }
-    const std::uint64_t tag = tally_.start(file, item);
+    const std::uint64_t tag = stats_.start(file, item);
     const std::vector<FieldView> fields = net::fields_of(record);
     const BorrowedRecord view = net::borrow(record, fields);
     auto queued = session_.client.append_view(options_.stream, view, *this, tag);
     while (!queued && queued.error().code() == Errc::kOverloaded) {
       // The client's buffer is full: it empties as batches are acknowledged.
-      static_cast<void>(session_.client.flush_for(kLookEvery));
+      static_cast<void>(session_.client.flush_for(kInputPollInterval));
       if (interrupted()) queued = fail(Errc::kCancelled, "interrupted");
       if (!interrupted()) queued = session_.client.append_view(options_.stream, view, *this, tag);
     }
@@ -692,10 +697,10 @@ class Appender final : AppendListener {
     const bool refused = queued.error().code() != Errc::kCancelled;
     if (refused && options_.from_pipe) {
       // Only this record is lost, not the rest of the pipe.
-      static_cast<void>(tally_.finish({&tag, 1}, std::unexpected(queued.error())));
+      static_cast<void>(stats_.finish({&tag, 1}, std::unexpected(queued.error())));
       return {};
     }
-    tally_.withdraw(tag);
+    stats_.withdraw(tag);
     return queued;
   }
 
@@ -704,13 +709,13 @@ class Appender final : AppendListener {
     if (first && options_.json_acks) {
       AppendAck ack = *first;
       for (const std::uint64_t tag : tags) {
-        output_.data(ack_json(options_.stream, ack, tally_.item(tag).item));
+        output_.data(ack_json(options_.stream, ack, stats_.item(tag).item));
         ack.offset = ack.offset + 1;
       }
     }
     // Before it is counted: nobody waits for more than the last outcome.
     if (!first) failure_.ring();
-    const bool idle = tally_.finish(tags, first);
+    const bool idle = stats_.finish(tags, first);
     // All records have an outcome, and the writer of the input may wait for these lines.
     if (idle && options_.json_acks) output_.flush();
   }
@@ -724,20 +729,20 @@ class Appender final : AppendListener {
   std::chrono::steady_clock::time_point told_;
   // The input is a terminal.
   bool typed_ = false;
-  AppendTally tally_;
+  AppendStats stats_;
   // An input that is idle would hold back the news.
   Alarm failure_;
-  std::unique_ptr<OutageWatch> watch_;
+  std::unique_ptr<OutageMonitor> watch_;
 };
 
-// Appends the files from `next` on, and reports the outcome. `trouble`: of the file before.
+// Appends the files from `next` on, and reports the outcome. `input_error`: of the file before.
 Outcome append_files(const Session& session, const AppendOptions& options, Appender& appender,
-                     std::size_t next, std::optional<InputTrouble> trouble) {
-  while (next < options.files.size() && !trouble && !appender.stopped() &&
+                     std::size_t next, std::optional<InputError> input_error) {
+  while (next < options.files.size() && !input_error && !appender.stopped() &&
          !session.interrupted.load()) {
-    trouble = appender.append_file(next++);
+    input_error = appender.append_file(next++);
   }
-  return appender.finish(trouble, std::span(options.files).subspan(next));
+  return appender.finish(input_error, std::span(options.files).subspan(next));
 }
 
 // Reads the first input while it waits for a node, so that the writer of the pipe need not wait.
@@ -745,16 +750,16 @@ Outcome append_pipe(Session& session, const AppendOptions& options, const ShardN
   const std::string& first = options.files.front();
   InputFile input(first);
   if (const auto opened = input.open(); !opened) {
-    const InputTrouble trouble{.place = {.file = first}, .error = opened.error()};
+    const InputError input_error{.position = {.file = first}, .error = opened.error()};
     return fail(opened.error().code(), AppendReport{.options = options}.explain(
-                                           trouble, 0, std::span(options.files).subspan(1)));
+                                           input_error, 0, std::span(options.files).subspan(1)));
   }
   input.stop_when(session.interrupted);
   ReadAhead ahead(input);
   TRY_ASSIGN(shards, await_stream(session, options, name, ahead));
   Appender appender(session, options, shards);
-  auto trouble = appender.append_input(0, input, ahead);
-  return append_files(session, options, appender, 1, std::move(trouble));
+  auto input_error = appender.append_input(0, input, ahead);
+  return append_files(session, options, appender, 1, std::move(input_error));
 }
 
 }  // namespace

@@ -25,8 +25,8 @@ struct JoinArguments {
   std::string multiline;
   std::optional<std::string> record_starts;
 
-  // Adds the flags to `verb`, which keeps references to this object. `usual`: the default.
-  void declare(CLI::App& verb, const std::string& usual);
+  // Adds the flags to `command`, which keeps references to this object. `usual`: the default.
+  void declare(CLI::App& command, const std::string& usual);
 };
 
 // kInvalidArgument names the wrong argument.
@@ -62,7 +62,7 @@ struct AppendArguments {
   // Adds the verb to `app`, which keeps references to this object.
   void declare(CLI::App& app);
   // Adds only the flags to another verb, without those of `join`.
-  void declare_flags(CLI::App* verb);
+  void declare_flags(CLI::App* command);
 };
 
 // kInvalidArgument names the wrong argument. `usual`: which lines make up a record if no flag says

@@ -117,12 +117,12 @@ Result<void> check_interrupted(const std::atomic<bool>& interrupted) {
 }
 
 // On a terminal the line changes all the time; otherwise there is one a minute.
-net::ProgressMeter meter_on(Terminal& terminal, std::string verb) {
+net::ProgressMeter meter_on(Terminal& terminal, std::string activity) {
   if (terminal.status_is_tty()) {
-    return {std::move(verb), net::ProgressMeter::kOnTerminal,
+    return {std::move(activity), net::ProgressMeter::kOnTerminal,
             [&terminal](const std::string& text) { terminal.progress(text); }};
   }
-  return {std::move(verb), net::ProgressMeter::kInFile,
+  return {std::move(activity), net::ProgressMeter::kInFile,
           [&terminal](const std::string& text) { terminal.status(text); }};
 }
 
@@ -200,11 +200,11 @@ void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat f
 // backup, for about half a second. The disk that a restore would write to is not known.
 class RestoreSpeed {
  public:
-  RestoreSpeed(net::BackupFolder& folder, const schema::BackupRecord& backup) {
+  RestoreSpeed(net::BackupFolder& repository, const schema::BackupRecord& backup) {
     for (const schema::GroupBackup& group : backup.groups()) {
       if (!group.has_list() || seconds_ >= kSampleSeconds) continue;
-      const auto list = folder.list(group);
-      if (list) sample(folder, *list);
+      const auto list = repository.list(group);
+      if (list) sample(repository, *list);
     }
   }
 
@@ -218,14 +218,14 @@ class RestoreSpeed {
   static constexpr double kSampleSeconds = 0.5;
   static constexpr double kDiskBytesPerSecond = 300e6;
 
-  void sample(net::BackupFolder& folder, const schema::BundleList& list) {
+  void sample(net::BackupFolder& repository, const schema::BundleList& list) {
     // The largest first: they have most of the bytes.
     std::vector<schema::BundleRecord> bundles(list.bundles().begin(), list.bundles().end());
     std::ranges::sort(bundles, std::greater(), [](const auto& it) { return it.object().bytes(); });
     for (const schema::BundleRecord& bundle : bundles) {
       if (!bundle.has_object() || seconds_ >= kSampleSeconds) return;
       const auto start = std::chrono::steady_clock::now();
-      if (!folder.bundle(GroupId(list.group()), bundle)) return;
+      if (!repository.bundle(GroupId(list.group()), bundle)) return;
       seconds_ += std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
       for (const schema::BundleShard& shard : bundle.shards())
         bytes_ += static_cast<double>(shard.bytes());
@@ -255,56 +255,58 @@ std::string backup_state(const net::StoredObject& file, const schema::BackupReco
 }
 
 // Lists a backup that the keys refuse. Its objects are not read.
-void list_unverified(const net::BackupFolder& folder, const std::string& name,
+void list_unverified(const net::BackupFolder& repository, const std::string& name,
                      const schema::BackupRecord& backup, Zone zone, Listing& listing) {
-  const std::string why = folder.keys().check(backup).error().message();
+  const std::string why = repository.keys().check(backup).error().message();
   listing.table.add({rfc3339(backup.moment_us(), zone), grouped(backup.streams()),
-                     grouped(backup.records()), human_bytes(backup.bytes()), "-", folder.cluster(),
-                     "UNVERIFIED: " + why});
+                     grouped(backup.records()), human_bytes(backup.bytes()), "-",
+                     repository.cluster(), "UNVERIFIED: " + why});
   json::object line = to_json(name, backup);
   line["authenticated"] = false;
   line["unverified"] = why;
   listing.lines += json::serialize(line) + "\n";
 }
 
-Result<void> list_damaged(net::BackupFolder& folder, const std::string& name,
+Result<void> list_corrupt(net::BackupFolder& repository, const std::string& name,
                           const net::StoredObject& file, const std::string& why, Listing& listing) {
   if (!file.deleted) {
     // A backup that has expired since the listing began is not damaged.
-    TRY_ASSIGN(remaining, folder.objects(net::BackupFolder::Part::kBackups));
+    TRY_ASSIGN(remaining, repository.objects(net::BackupFolder::Part::kBackups));
     if (!remaining.contains(name)) return {};
   }
   // The versions of an expired backup disappear one by one.
   listing.damaged = listing.damaged || !file.deleted;
-  listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", folder.cluster(),
+  listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", repository.cluster(),
                      (file.deleted ? "deleted: " : "damaged: ") + why});
-  const json::object line{
-      {"cluster", folder.cluster()}, {"name", name}, {"damage", why}, {"deleted", file.deleted}};
+  const json::object line{{"cluster", repository.cluster()},
+                          {"name", name},
+                          {"damage", why},
+                          {"deleted", file.deleted}};
   listing.lines += json::serialize(line) + "\n";
   return {};
 }
 
-Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing) {
-  TRY_ASSIGN(files, folder.objects(net::BackupFolder::Part::kBackups));
+Result<void> list_cluster(net::BackupFolder& repository, Zone zone, Listing& listing) {
+  TRY_ASSIGN(files, repository.objects(net::BackupFolder::Part::kBackups));
   std::optional<RestoreSpeed> speed;
-  net::PresenceCheck presence(folder);
+  net::PresenceCheck presence(repository);
   for (const auto& [name, file] : files | std::views::reverse) {
-    const auto backup = folder.backup(name);
-    if (backup && !folder.keys().check(*backup)) {
-      list_unverified(folder, name, *backup, zone, listing);
+    const auto backup = repository.backup(name);
+    if (backup && !repository.keys().check(*backup)) {
+      list_unverified(repository, name, *backup, zone, listing);
       continue;
     }
     const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
     if (!present) {
       if (!net::is_damage(present.error())) return present;
-      TRY(list_damaged(folder, name, file, present.error().message(), listing));
+      TRY(list_corrupt(repository, name, file, present.error().message(), listing));
       continue;
     }
-    if (!speed) speed.emplace(folder, *backup);
+    if (!speed) speed.emplace(repository, *backup);
     const std::chrono::seconds time = speed->time_for(*backup);
     if (name == files.rbegin()->first && !net::is_complete(*backup)) {
       listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
-                                      folder.cluster());
+                                      repository.cluster());
     }
     const bool replaced = std::ranges::any_of(listing.ids, [&](const std::string& id) {
       return net::replaces(id, backup->cluster_id());
@@ -312,10 +314,10 @@ Result<void> list_cluster(net::BackupFolder& folder, Zone zone, Listing& listing
     listing.table.add(
         {rfc3339(backup->moment_us(), zone), grouped(backup->streams()), grouped(backup->records()),
          human_bytes(backup->bytes()), "~" + human_duration(time),
-         folder.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
+         repository.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
     json::object line = to_json(name, *backup);
     line["restore_seconds"] = time.count();
-    line["authenticated"] = !folder.keys().empty();
+    line["authenticated"] = !repository.keys().empty();
     line["replaced"] = replaced;
     line["deleted"] = file.deleted;
     listing.lines += json::serialize(line) + "\n";
@@ -370,13 +372,13 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   if (!outcome->complete()) return ExitCode::kUnhealthy;
   if (!options.keep) return ExitCode::kOk;
   terminal.flush();
-  net::BackupFolder folder(*store, net::cluster_name(outcome->backup.cluster_id()),
-                           {.encryption = keys});
-  const auto expired =
-      net::expire_backups(folder, outcome->name, std::chrono::microseconds(*options.keep).count());
+  net::BackupFolder repository(*store, net::cluster_name(outcome->backup.cluster_id()),
+                               {.encryption = keys});
+  const auto expired = net::expire_backups(repository, outcome->name,
+                                           std::chrono::microseconds(*options.keep).count());
   // The exit code is about the new backup.
-  const std::string trouble = expired ? expired->trouble : expired.error().message();
-  if (!trouble.empty()) terminal.error("old backups stay for now: " + trouble);
+  const std::string error = expired ? expired->trouble : expired.error().message();
+  if (!error.empty()) terminal.error("old backups stay for now: " + error);
   if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));
   return ExitCode::kOk;
 }
@@ -393,8 +395,8 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
   Listing listing;
   std::ranges::transform(clusters, std::back_inserter(listing.ids), net::cluster_id);
   for (const std::string& cluster : clusters) {
-    net::BackupFolder folder(*store, cluster, keys);
-    TRY(list_cluster(folder, global.zone, listing));
+    net::BackupFolder repository(*store, cluster, keys);
+    TRY(list_cluster(repository, global.zone, listing));
   }
   if (listing.lines.empty()) return no_backup(options.url);
   terminal.data(options.format == ListFormat::kJson ? listing.lines
@@ -457,16 +459,16 @@ Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions
                 fmt::format("{} has no backup of a cluster '{}'; 'logctl backup ls' shows the ids",
                             options.url, options.cluster));
   }
-  net::BackupFolder folder(*store, options.cluster);
+  net::BackupFolder repository(*store, options.cluster);
   if (!options.yes) {
-    TRY_ASSIGN(names, folder.backups());
+    TRY_ASSIGN(names, repository.backups());
     TRY(confirm(
         terminal,
         fmt::format("This deletes all {} backups of cluster {}", names.size(), options.cluster),
         options.cluster));
   }
   net::ProgressMeter meter = meter_on(terminal, "deleted");
-  TRY_ASSIGN(removed, net::remove_backups(folder, [&](const net::Expired& so_far, double part) {
+  TRY_ASSIGN(removed, net::remove_backups(repository, [&](const net::Expired& so_far, double part) {
                meter.update(so_far.bytes, part);
                return check_interrupted(interrupted);
              }));
@@ -507,31 +509,34 @@ void BackupArguments::declare(CLI::App& app) {
       app.add_subcommand("backup", "Make, list, check and delete backups of the cluster");
   backup->require_subcommand(1);
   backup->footer(kBackupHelp);
-  const auto add_verb = [&](const char* name, const char* help) {
-    CLI::App* verb = backup->add_subcommand(name, help);
-    verb->add_option("URL", url,
+  const auto add_command = [&](const char* name, const char* help) {
+    CLI::App* activity = backup->add_subcommand(name, help);
+    activity
+        ->add_option("URL", url,
                      "Where the backups are: a directory that exists, or s3://BUCKET/PATH")
         ->required();
-    return verb;
+    return activity;
   };
-  CLI::App* create = add_verb("create", "Copy what is new since the last backup");
+  CLI::App* create = add_command("create", "Copy what is new since the last backup");
   create->add_option("--rate", rate, "Read at most so much in a second, or 'unlimited' [20MiB/s]");
   create->add_option("--keep", keep,
                      "Then delete the backups that are older than this, such as 30d");
-  for (CLI::App* verb :
-       {create, add_verb("ls", "List the backups: when, how large, complete or not"),
-        add_verb("verify", "Read every backup and check that it can be restored")}) {
-    verb->add_option("-o,--output", output, "table or json [table]");
-    verb->add_option("--key-file", keys.key_file, "File with backup keys; the first one encrypts")
+  for (CLI::App* activity :
+       {create, add_command("ls", "List the backups: when, how large, complete or not"),
+        add_command("verify", "Read every backup and check that it can be restored")}) {
+    activity->add_option("-o,--output", output, "table or json [table]");
+    activity
+        ->add_option("--key-file", keys.key_file, "File with backup keys; the first one encrypts")
         // An unset shell variable must not turn encryption off.
         ->check([](const std::string& path) { return path.empty() ? "it is empty" : ""; });
-    if (verb == create) continue;
-    verb->add_option("--cluster-key", keys.clusters,
+    if (activity == create) continue;
+    activity
+        ->add_option("--cluster-key", keys.clusters,
                      "Also trust backups that this public key signed; may be repeated")
         ->allow_extra_args(false);
   }
   backup->add_subcommand("key", "Print a new key for encrypting backups");
-  CLI::App* remove = add_verb("rm", "Delete all backups of one cluster");
+  CLI::App* remove = add_command("rm", "Delete all backups of one cluster");
   remove->add_option("CLUSTER", cluster, "Its id, as 'logctl backup ls' shows it")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
 }

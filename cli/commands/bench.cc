@@ -63,7 +63,7 @@ Examples:
   logctl bench append --rate 20000 --in-flight 10000 --duration 30s
   logctl bench append --stream load --verify   keeps the stream, reads every record back)";
 
-constexpr const char* kBenchLimitHelp = R"(
+constexpr const char* kBenchBaselineHelp = R"(
 Measures what this disk and loopback allow without a log. The same batches are sent, checked and
 written by group commit to existing files, and synced before the acknowledgement. With --replicas N
 an append is acknowledged after a majority of N copies.
@@ -112,48 +112,48 @@ Result<std::chrono::milliseconds> milliseconds_of(const std::string& text) {
   return std::chrono::ceil<std::chrono::milliseconds>(duration);
 }
 
-Result<BenchMatrix> matrix_of(const MatrixWords& words) {
+Result<BenchMatrix> matrix_of(const MatrixFlags& flags) {
   BenchMatrix matrix;
-  TRY_ASSIGN(sizes, flag_value("--size", list_of(words.sizes, parse_size)));
+  TRY_ASSIGN(sizes, flag_value("--size", list_of(flags.sizes, parse_size)));
   matrix.record_bytes = std::move(sizes);
-  TRY_ASSIGN(in_flight, flag_value("--in-flight", list_of(words.in_flight, parse_count)));
+  TRY_ASSIGN(in_flight, flag_value("--in-flight", list_of(flags.in_flight, parse_count)));
   matrix.in_flight = std::move(in_flight);
-  TRY_ASSIGN(groups, flag_value(words.groups_flag, list_of(words.groups, parse_count)));
+  TRY_ASSIGN(groups, flag_value(flags.groups_flag, list_of(flags.groups, parse_count)));
   matrix.groups = std::move(groups);
-  TRY_ASSIGN(duration, flag_value("--duration", milliseconds_of(words.duration)));
+  TRY_ASSIGN(duration, flag_value("--duration", milliseconds_of(flags.duration)));
   matrix.duration = duration;
-  TRY_ASSIGN(warmup, flag_value("--warmup", milliseconds_of(words.warmup)));
+  TRY_ASSIGN(warmup, flag_value("--warmup", milliseconds_of(flags.warmup)));
   matrix.warmup = warmup;
-  TRY_ASSIGN(repeat, flag_value("--repeat", parse_count(words.repeat)));
+  TRY_ASSIGN(repeat, flag_value("--repeat", parse_count(flags.repeat)));
   matrix.repeat = repeat;
-  if (words.rate) {
-    TRY_ASSIGN(rate, flag_value("--rate", parse_append_rate(*words.rate)));
+  if (flags.rate) {
+    TRY_ASSIGN(rate, flag_value("--rate", parse_append_rate(*flags.rate)));
     matrix.rate = rate;
   }
-  const auto codec = codec_from_name(words.compression);
+  const auto codec = codec_from_name(flags.compression);
   if (!codec) {
     return fail(
         Errc::kInvalidArgument,
-        fmt::format("'{}' is not a codec; use none, gzip, snappy, lz4 or zstd", words.compression));
+        fmt::format("'{}' is not a codec; use none, gzip, snappy, lz4 or zstd", flags.compression));
   }
   matrix.compression = *codec;
-  TRY_ASSIGN(format, parse_list_format(words.output));
+  TRY_ASSIGN(format, parse_list_format(flags.output));
   matrix.format = format;
   TRY(check_matrix(matrix));
   return matrix;
 }
 
-void declare_matrix(CLI::App& verb, MatrixWords& words, const char* groups, const char* help) {
-  verb.add_option("--size", words.sizes, "Bytes of a record's value, or a list [100]");
-  verb.add_option("--in-flight", words.in_flight, "Appends in flight, or a list [64]");
-  words.groups_flag = groups;
-  verb.add_option(groups, words.groups, help);
-  verb.add_option("--duration", words.duration, "Length of each run [3s]");
-  verb.add_option("--warmup", words.warmup, "Time before each run that is not measured [300ms]");
-  verb.add_option("--repeat", words.repeat, "Number of runs; the median is printed [5]");
-  verb.add_option("--rate", words.rate, "Start this many appends a second, on a schedule");
-  verb.add_option("-z,--compress", words.compression, "none, gzip, snappy, lz4 or zstd [none]");
-  verb.add_option("-o,--output", words.output, "table or json [table]");
+void declare_matrix(CLI::App& command, MatrixFlags& flags, const char* groups, const char* help) {
+  command.add_option("--size", flags.sizes, "Bytes of a record's value, or a list [100]");
+  command.add_option("--in-flight", flags.in_flight, "Appends in flight, or a list [64]");
+  flags.groups_flag = groups;
+  command.add_option(groups, flags.groups, help);
+  command.add_option("--duration", flags.duration, "Length of each run [3s]");
+  command.add_option("--warmup", flags.warmup, "Time before each run that is not measured [300ms]");
+  command.add_option("--repeat", flags.repeat, "Number of runs; the median is printed [5]");
+  command.add_option("--rate", flags.rate, "Start this many appends a second, on a schedule");
+  command.add_option("-z,--compress", flags.compression, "none, gzip, snappy, lz4 or zstd [none]");
+  command.add_option("-o,--output", flags.output, "table or json [table]");
 }
 
 }  // namespace
@@ -171,19 +171,19 @@ void BenchArguments::declare(CLI::App& app) {
       "Append to this stream and keep it [streams of its own, deleted afterwards]");
   append_command->add_option("--direct-dir", append.direct_dir,
                              "Directory that the limit writes to [beside the node's data]");
-  append_command->add_flag("--no-limit", no_limit, "Measure the node alone");
+  append_command->add_flag("--no-limit", no_baseline, "Measure the node alone");
   append_command->add_flag("--verify", append.verify, "Read back every acknowledged record");
   append_command->footer(kBenchAppendHelp);
-  CLI::App* limit_command =
+  CLI::App* baseline_command =
       bench->add_subcommand("limit", "Measure the limit: disk and loopback without a log");
-  declare_matrix(*limit_command, limit_matrix, "--files",
+  declare_matrix(*baseline_command, baseline_matrix, "--files",
                  "Files to spread the load over, or a list [1]");
-  limit_command->add_option("-d,--dir", limit.directory, "Directory to write to [.]");
-  limit_command->add_option("--replicas", replicas,
-                            "Number of copies; an append is acknowledged after a majority [1]");
-  limit_command->add_flag("--fresh", limit.fresh,
-                          "Write to growing files instead of pre-written ones");
-  limit_command->footer(kBenchLimitHelp);
+  baseline_command->add_option("-d,--dir", baseline.directory, "Directory to write to [.]");
+  baseline_command->add_option("--replicas", replicas,
+                               "Number of copies; an append is acknowledged after a majority [1]");
+  baseline_command->add_flag("--fresh", baseline.fresh,
+                             "Write to growing files instead of pre-written ones");
+  baseline_command->footer(kBenchBaselineHelp);
   CLI::App* read_command = bench->add_subcommand("read", "Measure the throughput of reading");
   read_command->add_option("--stream", read.stream, "The stream")->required();
   read_command->add_option("--repeat", read_repeat, "Number of runs; the median is printed [5]");
@@ -195,7 +195,7 @@ Result<BenchAppendOptions> BenchArguments::append_options() const {
   BenchAppendOptions options = append;
   TRY_ASSIGN(matrix, matrix_of(append_matrix));
   options.matrix = std::move(matrix);
-  options.limit = !no_limit;
+  options.baseline = !no_baseline;
   if (options.stream && options.matrix.groups != std::vector<std::size_t>{1}) {
     return fail(Errc::kInvalidArgument,
                 "--stream is one shard in one group; leave out --groups or --stream");
@@ -203,9 +203,9 @@ Result<BenchAppendOptions> BenchArguments::append_options() const {
   return options;
 }
 
-Result<BenchLimitOptions> BenchArguments::limit_options() const {
-  BenchLimitOptions options = limit;
-  TRY_ASSIGN(matrix, matrix_of(limit_matrix));
+Result<BenchBaselineOptions> BenchArguments::baseline_options() const {
+  BenchBaselineOptions options = baseline;
+  TRY_ASSIGN(matrix, matrix_of(baseline_matrix));
   options.matrix = std::move(matrix);
   TRY_ASSIGN(count, flag_value("--replicas", parse_count(replicas)));
   options.replicas = count;
@@ -259,14 +259,14 @@ void progress(Terminal& terminal, const Workload& workload, std::string_view sid
 }
 
 // For as long as this lives, a reader of the report that goes away leaves no files behind.
-class LastAct {
+class ExitHookGuard {
  public:
-  LastAct(Terminal& terminal, std::function<void()> act) : terminal_(terminal) {
-    terminal_.set_last_act(std::move(act));
+  ExitHookGuard(Terminal& terminal, std::function<void()> act) : terminal_(terminal) {
+    terminal_.set_exit_hook(std::move(act));
   }
-  ~LastAct() { terminal_.set_last_act(nullptr); }
-  LastAct(const LastAct&) = delete;
-  LastAct& operator=(const LastAct&) = delete;
+  ~ExitHookGuard() { terminal_.set_exit_hook(nullptr); }
+  ExitHookGuard(const ExitHookGuard&) = delete;
+  ExitHookGuard& operator=(const ExitHookGuard&) = delete;
 
  private:
   Terminal& terminal_;
@@ -277,7 +277,7 @@ struct AppendBench {
   Client& client;
   Terminal& terminal;
   const BenchAppendOptions& options;
-  LimitRig* limit;
+  BaselineRig* baseline;
   const std::atomic<bool>& interrupted;
 };
 
@@ -292,25 +292,26 @@ Result<BenchCell> measure(const AppendBench& bench, const Workload& workload,
                           const BenchStreams& streams) {
   std::vector<RunResult> appended;
   std::vector<RunResult> limited;
-  std::optional<AckLedger> ledger;
-  if (bench.options.verify) ledger.emplace(streams.names().size());
+  std::optional<AckVerifier> verifier;
+  if (bench.options.verify) verifier.emplace(streams.names().size());
   const std::size_t runs = bench.options.matrix.repeat;
   for (std::size_t run = 0; run < runs; ++run) {
-    if (bench.limit != nullptr) {
+    if (bench.baseline != nullptr) {
       progress(bench.terminal, workload, "limit", run, runs);
-      TRY_ASSIGN(result, bench.limit->run(workload, bench.interrupted));
+      TRY_ASSIGN(result, bench.baseline->run(workload, bench.interrupted));
       limited.push_back(std::move(result));
     }
     progress(bench.terminal, workload, "append", run, runs);
-    AppendLoad load(bench.client, streams.names(), workload, ledger ? &*ledger : nullptr);
+    AppendLoad load(bench.client, streams.names(), workload, verifier ? &*verifier : nullptr);
     TRY_ASSIGN(result, load.run([&bench] { return server_cpu(bench.client); }, bench.interrupted));
     appended.push_back(std::move(result));
   }
-  BenchCell cell{.workload = workload, .append = medians_of(appended), .limit = {}, .verified = {}};
-  if (bench.limit != nullptr) cell.limit = medians_of(limited);
-  if (ledger) {
-    TRY(read_back(bench.client, streams.names(), *ledger, bench.interrupted));
-    cell.verified = ledger->result();
+  BenchCell cell{
+      .workload = workload, .append = medians_of(appended), .baseline = {}, .verified = {}};
+  if (bench.baseline != nullptr) cell.baseline = medians_of(limited);
+  if (verifier) {
+    TRY(read_back(bench.client, streams.names(), *verifier, bench.interrupted));
+    cell.verified = verifier->result();
   }
   return cell;
 }
@@ -357,10 +358,10 @@ Result<void> check_matrix(const BenchMatrix& matrix) {
     }
   }
   for (const std::size_t groups : matrix.groups) {
-    if (groups < 1 || groups > LimitDisk::kFilesMax) {
+    if (groups < 1 || groups > BaselineDisk::kFilesMax) {
       return fail(Errc::kInvalidArgument,
                   fmt::format("{} groups or files are out of range; it goes from 1 to {}", groups,
-                              LimitDisk::kFilesMax));
+                              BaselineDisk::kFilesMax));
     }
   }
   if (matrix.repeat < 1 || matrix.repeat > kRepeatMax) {
@@ -391,7 +392,7 @@ std::optional<std::string> beside_data(const std::string& endpoint, const NodeSt
 
 }  // namespace
 
-std::string limit_directory(const std::string& endpoint, const NodeStat& stat) {
+std::string baseline_directory(const std::string& endpoint, const NodeStat& stat) {
   std::error_code ignored;
   return beside_data(endpoint, stat)
       .value_or(std::filesystem::temp_directory_path(ignored).string());
@@ -402,15 +403,15 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
                                   const std::atomic<bool>& interrupted) {
   TRY(check_matrix(options.matrix));
   TRY_ASSIGN(stat, client.stat());
-  std::unique_ptr<LimitRig> limit;
+  std::unique_ptr<BaselineRig> baseline;
   std::string where = "no limit measured";
-  if (options.limit) {
-    const std::string directory = options.direct_dir.value_or(limit_directory(endpoint, stat));
-    TRY_ASSIGN(rig, LimitRig::make({.directory = directory,
-                                    .files = std::ranges::max(options.matrix.groups),
-                                    .replicas = 1,
-                                    .kind = LimitRig::Files::kRecycled}));
-    limit = std::move(rig);
+  if (options.baseline) {
+    const std::string directory = options.direct_dir.value_or(baseline_directory(endpoint, stat));
+    TRY_ASSIGN(rig, BaselineRig::make({.directory = directory,
+                                       .files = std::ranges::max(options.matrix.groups),
+                                       .replicas = 1,
+                                       .kind = BaselineRig::Files::kRecycled}));
+    baseline = std::move(rig);
     where = "limit in " + directory;
     if (!options.direct_dir && !beside_data(endpoint, stat)) {
       terminal.error(
@@ -424,11 +425,11 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
       "node {} at {}, logd {}, data in {}; {}; every ack after fdatasync; median of {} runs of {}",
       stat.node.value(), endpoint, stat.version, stat.data_directory, where, options.matrix.repeat,
       human_duration(options.matrix.duration)));
-  const LastAct remove_files(terminal, [&limit] { limit.reset(); });
+  const ExitHookGuard remove_files(terminal, [&baseline] { baseline.reset(); });
   const AppendBench bench{.client = client,
                           .terminal = terminal,
                           .options = options,
-                          .limit = limit.get(),
+                          .baseline = baseline.get(),
                           .interrupted = interrupted};
   std::size_t cell_number = 0;
   for (const Workload& workload : cells_of(options.matrix)) {
@@ -442,24 +443,24 @@ Result<ExitCode> run_bench_append(Client& client, Terminal& terminal, const std:
   return ExitCode::kOk;
 }
 
-Result<ExitCode> run_bench_limit(Terminal& terminal, const BenchLimitOptions& options,
-                                 const std::atomic<bool>& interrupted) {
+Result<ExitCode> run_bench_baseline(Terminal& terminal, const BenchBaselineOptions& options,
+                                    const std::atomic<bool>& interrupted) {
   TRY(check_matrix(options.matrix));
-  if (options.replicas < 1 || options.replicas > LimitRig::kReplicasMax) {
+  if (options.replicas < 1 || options.replicas > BaselineRig::kReplicasMax) {
     return fail(Errc::kInvalidArgument,
-                fmt::format("--replicas goes from 1 to {}", LimitRig::kReplicasMax));
+                fmt::format("--replicas goes from 1 to {}", BaselineRig::kReplicasMax));
   }
-  TRY_ASSIGN(rig, LimitRig::make({.directory = options.directory,
-                                  .files = std::ranges::max(options.matrix.groups),
-                                  .replicas = options.replicas,
-                                  .kind = options.fresh ? LimitRig::Files::kFresh
-                                                        : LimitRig::Files::kRecycled}));
+  TRY_ASSIGN(rig, BaselineRig::make({.directory = options.directory,
+                                     .files = std::ranges::max(options.matrix.groups),
+                                     .replicas = options.replicas,
+                                     .kind = options.fresh ? BaselineRig::Files::kFresh
+                                                           : BaselineRig::Files::kRecycled}));
   terminal.status(fmt::format(
       "no log: {} replica{} on loopback, files in {}; every ack after fdatasync on a majority; "
       "median of {} runs of {}",
       options.replicas, options.replicas == 1 ? "" : "s", options.directory, options.matrix.repeat,
       human_duration(options.matrix.duration)));
-  const LastAct remove_files(terminal, [&rig] { rig.reset(); });
+  const ExitHookGuard remove_files(terminal, [&rig] { rig.reset(); });
   for (const Workload& workload : cells_of(options.matrix)) {
     std::vector<RunResult> runs;
     for (std::size_t run = 0; run < options.matrix.repeat; ++run) {
@@ -468,7 +469,7 @@ Result<ExitCode> run_bench_limit(Terminal& terminal, const BenchLimitOptions& op
       runs.push_back(std::move(result));
     }
     report(terminal, options.matrix.format,
-           {.workload = workload, .append = {}, .limit = medians_of(runs), .verified = {}});
+           {.workload = workload, .append = {}, .baseline = medians_of(runs), .verified = {}});
   }
   return ExitCode::kOk;
 }
@@ -523,17 +524,17 @@ std::string row(std::string_view name, const Medians& m) {
 
 double ratio(double value, double of) { return of > 0 ? value / of : 0; }
 
-std::string ratio_row(const Medians& append, const Medians& limit) {
+std::string ratio_row(const Medians& append, const Medians& baseline) {
   std::optional<double> cpu;
-  if (append.cpu_per_million && limit.cpu_per_million) {
-    cpu = ratio(*append.cpu_per_million, *limit.cpu_per_million);
+  if (append.cpu_per_million && baseline.cpu_per_million) {
+    cpu = ratio(*append.cpu_per_million, *baseline.cpu_per_million);
   }
   return fmt::format("  {:<7}{:>12.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>9.2f}{:>10.2f}{:>9.2f}{:>10}\n",
-                     "ratio", ratio(append.records_per_second, limit.records_per_second),
-                     ratio(append.megabytes_per_second, limit.megabytes_per_second),
-                     ratio(append.p50, limit.p50), ratio(append.p90, limit.p90),
-                     ratio(append.p99, limit.p99), ratio(append.p999, limit.p999),
-                     ratio(append.max, limit.max), cpu_text(cpu));
+                     "ratio", ratio(append.records_per_second, baseline.records_per_second),
+                     ratio(append.megabytes_per_second, baseline.megabytes_per_second),
+                     ratio(append.p50, baseline.p50), ratio(append.p90, baseline.p90),
+                     ratio(append.p99, baseline.p99), ratio(append.p999, baseline.p999),
+                     ratio(append.max, baseline.max), cpu_text(cpu));
 }
 
 json::object json_medians(const Medians& m) {
@@ -555,10 +556,10 @@ std::string bench_table(const BenchCell& cell) {
   out += fmt::format("  {:<7}{:>12}{:>9}{:>9}{:>9}{:>9}{:>10}{:>9}{:>10}\n", "", "records/s",
                      "MB/s", "p50 us", "p90 us", "p99 us", "p99.9 us", "max us", "CPU s/1M");
   if (cell.append) out += row("append", *cell.append);
-  if (cell.limit) out += row("limit", *cell.limit);
-  if (cell.append && cell.limit) out += ratio_row(*cell.append, *cell.limit);
+  if (cell.baseline) out += row("limit", *cell.baseline);
+  if (cell.append && cell.baseline) out += ratio_row(*cell.append, *cell.baseline);
   if (cell.verified) {
-    const AckLedger::Result& verified = *cell.verified;
+    const AckVerifier::Result& verified = *cell.verified;
     out += fmt::format("  verified: {} acknowledged, {} read back in place, {} not",
                        grouped(verified.acknowledged), grouped(verified.kept),
                        grouped(verified.broken));
@@ -580,12 +581,12 @@ std::string bench_json(const BenchCell& cell) {
   out["compression"] = json::string(codec.data(), codec.size());
   if (cell.workload.rate) out["rate"] = *cell.workload.rate;
   if (cell.append) out["append"] = json_medians(*cell.append);
-  if (cell.limit) out["limit"] = json_medians(*cell.limit);
-  if (cell.append && cell.limit) {
+  if (cell.baseline) out["limit"] = json_medians(*cell.baseline);
+  if (cell.append && cell.baseline) {
     out["ratio"] = json::object{{"records_per_second", ratio(cell.append->records_per_second,
-                                                             cell.limit->records_per_second)},
-                                {"p50", ratio(cell.append->p50, cell.limit->p50)},
-                                {"p99", ratio(cell.append->p99, cell.limit->p99)}};
+                                                             cell.baseline->records_per_second)},
+                                {"p50", ratio(cell.append->p50, cell.baseline->p50)},
+                                {"p99", ratio(cell.append->p99, cell.baseline->p99)}};
   }
   if (cell.verified) {
     out["verified"] = json::object{{"acknowledged", cell.verified->acknowledged},
@@ -641,9 +642,9 @@ class BenchCommand final : public Command {
       return [options](Runtime& runtime) { return start_bench_append(runtime, options); };
     }
     if (name == "limit") {
-      TRY_ASSIGN(options, arguments_.limit_options());
+      TRY_ASSIGN(options, arguments_.baseline_options());
       return [options](Runtime& runtime) {
-        return run_bench_limit(runtime.terminal, options, runtime.interrupted);
+        return run_bench_baseline(runtime.terminal, options, runtime.interrupted);
       };
     }
     TRY_ASSIGN(options, arguments_.read_options());

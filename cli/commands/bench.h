@@ -49,11 +49,11 @@ struct BenchAppendOptions {
   std::optional<std::string> stream;
   // Directory that the limit writes to.
   std::optional<std::string> direct_dir;
-  bool limit = true;
+  bool baseline = true;
   bool verify = false;
 };
 
-struct BenchLimitOptions {
+struct BenchBaselineOptions {
   BenchMatrix matrix;
   std::string directory;
   std::size_t replicas = 1;
@@ -67,7 +67,7 @@ struct BenchReadOptions {
 };
 
 // The flags of a BenchMatrix as text.
-struct MatrixWords {
+struct MatrixFlags {
   std::string sizes = "100";
   std::string in_flight = "64";
   std::string groups = "1";
@@ -83,11 +83,11 @@ struct MatrixWords {
 
 // The flags of `logctl bench` as text, and their conversion to options.
 struct BenchArguments {
-  MatrixWords append_matrix;
+  MatrixFlags append_matrix;
   BenchAppendOptions append;
-  bool no_limit = false;
-  MatrixWords limit_matrix;
-  BenchLimitOptions limit{.directory = "."};
+  bool no_baseline = false;
+  MatrixFlags baseline_matrix;
+  BenchBaselineOptions baseline{.directory = "."};
   std::string replicas = "1";
   BenchReadOptions read;
   std::string read_repeat = "5";
@@ -97,7 +97,7 @@ struct BenchArguments {
   void declare(CLI::App& app);
   // kInvalidArgument names the invalid flag.
   [[nodiscard]] Result<BenchAppendOptions> append_options() const;
-  [[nodiscard]] Result<BenchLimitOptions> limit_options() const;
+  [[nodiscard]] Result<BenchBaselineOptions> baseline_options() const;
   [[nodiscard]] Result<BenchReadOptions> read_options() const;
 };
 
@@ -107,15 +107,16 @@ struct BenchArguments {
 
 // The default directory of the limit: beside the node's data if that is on this machine, otherwise
 // the directory for temporary files.
-[[nodiscard]] std::string limit_directory(const std::string& endpoint, const NodeStat& stat);
+[[nodiscard]] std::string baseline_directory(const std::string& endpoint, const NodeStat& stat);
 
 [[nodiscard]] Result<ExitCode> run_bench_append(Client& client, Terminal& terminal,
                                                 const std::string& endpoint,
                                                 const BenchAppendOptions& options,
                                                 const std::atomic<bool>& interrupted);
 // Does not need a node.
-[[nodiscard]] Result<ExitCode> run_bench_limit(Terminal& terminal, const BenchLimitOptions& options,
-                                               const std::atomic<bool>& interrupted);
+[[nodiscard]] Result<ExitCode> run_bench_baseline(Terminal& terminal,
+                                                  const BenchBaselineOptions& options,
+                                                  const std::atomic<bool>& interrupted);
 [[nodiscard]] Result<ExitCode> run_bench_read(Client& client, Terminal& terminal,
                                               const BenchReadOptions& options,
                                               const std::atomic<bool>& interrupted);
@@ -124,8 +125,8 @@ struct BenchArguments {
 struct BenchCell {
   Workload workload;
   std::optional<Medians> append;
-  std::optional<Medians> limit;
-  std::optional<AckLedger::Result> verified;
+  std::optional<Medians> baseline;
+  std::optional<AckVerifier::Result> verified;
 };
 
 // Returns a title, a heading, a line for each of the two, and their ratio.

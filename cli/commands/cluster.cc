@@ -362,15 +362,15 @@ Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) 
 }
 
 // Needs --token-file: every holder of the token computes the same keys, without a node.
-Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessWords& words,
+Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessFlags& flags,
                                  const ClusterKeyOptions& options) {
-  if (!words.token_file) {
+  if (!flags.token_file) {
     return fail(Errc::kInvalidArgument,
                 "add --token-file: this follows from the file 'token' in the data directory of a "
                 "node, such as /var/lib/lignum/token");
   }
-  AccessWords token;
-  token.token_file = words.token_file;
+  AccessFlags token;
+  token.token_file = flags.token_file;
   TRY_ASSIGN(access, choose_access(token, std::nullopt));
   TRY_ASSIGN(keys, flag_value("--token-file", net::ClusterKeys::derive(access.token)));
   terminal.data(options.what == ClusterKey::kCertificate ? keys->authority()
@@ -380,7 +380,7 @@ Result<ExitCode> run_cluster_key(Terminal& terminal, const AccessWords& words,
 
 Action print_cluster_key(ClusterKey what) {
   return [what](Runtime& runtime) {
-    return run_cluster_key(runtime.terminal, runtime.global.words, {.what = what});
+    return run_cluster_key(runtime.terminal, runtime.global.access_flags, {.what = what});
   };
 }
 

@@ -236,7 +236,7 @@ class Checker {
 }  // namespace
 
 ReplicaCheck check_replicas(const ReplicaCheckOptions& options) {
-  const auto end = steady_clock::now() + options.patience;
+  const auto end = steady_clock::now() + options.timeout;
   Checker checker(options);
   while (!checker.run_round() && !options.interrupted && steady_clock::now() < end) {
     pause_for(kPause);
@@ -380,7 +380,7 @@ Outcome run_cluster_verify(Session& session, const ClusterVerifyOptions& options
   }
   ReplicaCheck check = check_replicas({.nodes = std::move(nodes),
                                        .streams = std::move(streams),
-                                       .patience = session.global.timeout,
+                                       .timeout = session.global.timeout,
                                        .interrupted = session.interrupted});
   check.lost.merge(silent);
   if (session.interrupted) return ExitCode::kInterrupted;

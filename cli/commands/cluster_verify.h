@@ -83,7 +83,7 @@ struct ReplicaCheckOptions {
   std::map<NodeId, Client*> nodes;
   std::vector<StreamDescription> streams;
   // How long to wait until the replicas can be compared.
-  std::chrono::milliseconds patience{0};
+  std::chrono::milliseconds timeout{0};
   // Ends the wait when it becomes true.
   const std::atomic<bool>& interrupted;
 };

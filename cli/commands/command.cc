@@ -32,7 +32,7 @@ std::unexpected<Error> connection_error(const Error& error, const ClusterAccess&
 }  // namespace
 
 Result<void> load_access(Runtime& runtime) {
-  TRY_ASSIGN(access, choose_access(runtime.global.words, runtime.config_file));
+  TRY_ASSIGN(access, choose_access(runtime.global.access_flags, runtime.config_file));
   if (!access.warning.empty()) runtime.terminal.status("warning: " + access.warning);
   runtime.global.access = std::move(access);
   return {};

@@ -36,7 +36,7 @@ Examples:
 constexpr std::chrono::milliseconds kCompletionTimeout{300};
 
 // Clients choose the names of consumer groups, and bash inserts a completion without quotes.
-bool is_plain_word(std::string_view name) {
+bool is_shell_safe(std::string_view name) {
   return std::ranges::all_of(name, [](unsigned char letter) {
     return std::isalnum(letter) != 0 || letter == '.' || letter == '_' || letter == '-';
   });
@@ -66,7 +66,7 @@ std::vector<std::string> known_names(NameKind kind, const Runtime& runtime) {
   if (kind == NameKind::kConsumers) {
     const ConsumerList list = (*client)->list_consumers({}).value_or(ConsumerList());
     for (const ConsumerGroup& group : list.groups) {
-      if (is_plain_word(group.name)) names.push_back(group.name);
+      if (is_shell_safe(group.name)) names.push_back(group.name);
     }
     return names;
   }
@@ -100,19 +100,20 @@ class CompletionCommand final : public Command {
 
 }  // namespace
 
-Action print_completions(const CLI::App& app, const std::vector<std::string>& words) {
-  return [candidates = words_at_end(app, words), kind = name_at_end(app, words),
-          prefix = words.empty() ? std::string() : words.back()](Runtime& runtime) -> Outcome {
-    // Without access no names are offered, but commands and flags are.
-    if (auto access = choose_access(runtime.global.words, runtime.config_file)) {
-      runtime.global.access = *std::move(access);
-    }
-    for (const std::string& candidate : candidates) runtime.terminal.data(candidate + "\n");
-    for (const std::string& name : known_names(kind, runtime)) {
-      if (name.starts_with(prefix)) runtime.terminal.data(name + "\n");
-    }
-    return ExitCode::kOk;
-  };
+Action print_completions(const CLI::App& app, const std::vector<std::string>& arguments) {
+  return
+      [candidates = completions_at_end(app, arguments), kind = name_at_end(app, arguments),
+       prefix = arguments.empty() ? std::string() : arguments.back()](Runtime& runtime) -> Outcome {
+        // Without access no names are offered, but commands and flags are.
+        if (auto access = choose_access(runtime.global.access_flags, runtime.config_file)) {
+          runtime.global.access = *std::move(access);
+        }
+        for (const std::string& candidate : candidates) runtime.terminal.data(candidate + "\n");
+        for (const std::string& name : known_names(kind, runtime)) {
+          if (name.starts_with(prefix)) runtime.terminal.data(name + "\n");
+        }
+        return ExitCode::kOk;
+      };
 }
 
 std::unique_ptr<Command> make_completion_command() { return std::make_unique<CompletionCommand>(); }

@@ -13,8 +13,9 @@ class App;
 
 namespace lignum::cli {
 
-// Returns an action that prints the completions of the last of `words`, one per line. `app` has all
-// commands declared. Names of streams, users and consumer groups are fetched from the cluster.
-[[nodiscard]] Action print_completions(const CLI::App& app, const std::vector<std::string>& words);
+// Returns an action that prints the completions of the last of `arguments`, one per line. `app` has
+// all commands declared. Names of streams, users and consumer groups are fetched from the cluster.
+[[nodiscard]] Action print_completions(const CLI::App& app,
+                                       const std::vector<std::string>& arguments);
 
 }  // namespace lignum::cli

@@ -416,35 +416,37 @@ struct ConsumerArguments {
   [[nodiscard]] Result<Action> prepare(const CLI::App& consumers, TimeUs now) const;
 };
 
-Result<Action> prepare_seek(const ConsumerArguments& words, ListFormat format, TimeUs now) {
-  const std::array positions = {words.from.has_value(), words.since.has_value(),
-                                words.lines.has_value(), words.cursor_file.has_value()};
+Result<Action> prepare_seek(const ConsumerArguments& arguments, ListFormat format, TimeUs now) {
+  const std::array positions = {arguments.from.has_value(), arguments.since.has_value(),
+                                arguments.lines.has_value(), arguments.cursor_file.has_value()};
   if (std::ranges::count(positions, true) != 1) {
     return fail(Errc::kInvalidArgument,
                 "seek needs one position: --from (start, end, a time or an offset), --since, -n "
                 "or --cursor-file");
   }
-  if (words.shard && words.stream.contains('/')) {
+  if (arguments.shard && arguments.stream.contains('/')) {
     return fail(Errc::kInvalidArgument, "--shard and STREAM/SHARD both name a shard; use only one");
   }
-  const std::string place = words.shard ? words.stream + "/" + *words.shard : words.stream;
-  TRY_ASSIGN(name, parse_shard_name(place));
+  const std::string location =
+      arguments.shard ? arguments.stream + "/" + *arguments.shard : arguments.stream;
+  TRY_ASSIGN(name, parse_shard_name(location));
   // An offset cannot leave out single records, so times are append times.
   ReadArguments tail;
-  tail.words = {place};
+  tail.positionals = {location};
   tail.is_tail = true;
   tail.by = "append";
-  tail.from = words.from;
-  tail.since = words.since;
-  tail.lines = words.lines;
+  tail.from = arguments.from;
+  tail.since = arguments.since;
+  tail.lines = arguments.lines;
   TRY_ASSIGN(read, resolve(std::move(tail), now));
-  return with_client(run_consumers_seek, ConsumersSeekOptions{.seek = {.name = words.name,
-                                                                       .stream = name.stream,
-                                                                       .shard = name.shard,
-                                                                       .dry_run = words.dry_run},
-                                                              .to = read.start,
-                                                              .cursor_file = words.cursor_file,
-                                                              .format = format});
+  return with_client(run_consumers_seek,
+                     ConsumersSeekOptions{.seek = {.name = arguments.name,
+                                                   .stream = name.stream,
+                                                   .shard = name.shard,
+                                                   .dry_run = arguments.dry_run},
+                                          .to = read.start,
+                                          .cursor_file = arguments.cursor_file,
+                                          .format = format});
 }
 
 void ConsumerArguments::declare(CLI::App& app) {
@@ -457,8 +459,9 @@ void ConsumerArguments::declare(CLI::App& app) {
       consumers->add_subcommand("describe", "Show the members, and offset and lag of each shard");
   CLI::App* seek = consumers->add_subcommand("seek", "Set where a consumer group continues");
   CLI::App* remove = consumers->add_subcommand("delete", "Delete a consumer group and its offsets");
-  for (CLI::App* verb : {describe, seek, remove}) {
-    verb->add_option("NAME", name, "The consumer group: the group.id of its clients")->required();
+  for (CLI::App* command : {describe, seek, remove}) {
+    command->add_option("NAME", name, "The consumer group: the group.id of its clients")
+        ->required();
   }
   seek->add_option("STREAM", stream, "The stream, or STREAM/SHARD")->required();
   seek->add_option("--from", from, "Continue at start, end, a time, or an offset (STREAM/SHARD)");
@@ -468,8 +471,8 @@ void ConsumerArguments::declare(CLI::App& app) {
   seek->add_option("--shard", shard, "Only this shard; the same as STREAM/SHARD");
   seek->add_flag("--dry-run", dry_run, "Only show the old and new offsets");
   seek->footer(kConsumersSeekHelp);
-  for (CLI::App* verb : {list, describe, seek}) {
-    verb->add_option("-o,--output", output, "table or json [table]");
+  for (CLI::App* command : {list, describe, seek}) {
+    command->add_option("-o,--output", output, "table or json [table]");
   }
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
   remove->add_flag("--dry-run", dry_run, "Only show what would be deleted");

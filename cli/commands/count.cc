@@ -60,19 +60,19 @@ constexpr std::uint64_t kProgressEvery = 100'000;
 
 // Says which fields or numbers the records lack.
 void explain_counts(Session& session, const TailOptions& where, const query::Query& wanted,
-                    const CountBy& by, const RecordTally& tally) {
+                    const CountBy& by, const RecordTally& table) {
   std::vector<query::AskedField> asked = wanted.asked_fields();
-  if (tally.total() > 0) {
+  if (table.total() > 0) {
     std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
   }
-  if (const auto name = tally.missing_field()) {
-    session.terminal.status(count_by_hint(session.client, where, *name, tally.other_fields()));
+  if (const auto name = table.missing_field()) {
+    session.terminal.status(count_by_hint(session.client, where, *name, table.other_fields()));
   }
-  if (!by.of.empty() && tally.with_numbers() < tally.total()) {
+  if (!by.of.empty() && table.with_numbers() < table.total()) {
     session.terminal.status(fmt::format("{} of {} records have no number in '{}'",
-                                        grouped(tally.total() - tally.with_numbers()),
-                                        grouped(tally.total()), by.of));
-    if (tally.with_numbers() == 0) asked.push_back({.name = by.of, .value = {}});
+                                        grouped(table.total() - table.with_numbers()),
+                                        grouped(table.total()), by.of));
+    if (table.with_numbers() == 0) asked.push_back({.name = by.of, .value = {}});
   }
   const auto hint = search_hint(session.client, where, std::move(asked));
   if (hint) session.terminal.status(*hint);
@@ -82,11 +82,11 @@ Outcome run_count(Session& session, const CountOptions& options) {
   const ReadOptions& records = options.records;
   const std::string since = records.event_since ? since_text(*records.event_since) : "";
   TRY_ASSIGN(wanted, query::Query::parse(records.query + " " + since));
-  RecordTally tally(options.by,
+  RecordTally table(options.by,
                     session.global.zone == Zone::kUtc ? TimeZone::utc() : TimeZone::local());
   TailOptions what{.start = records.start,
                    .until = records.until,
-                   .count = tally.request(),
+                   .count = table.request(),
                    .skip_gaps = records.skip_gaps};
   wanted.apply_to(what);
   const auto named = choose_streams(session.client, records.streams, what);
@@ -101,16 +101,16 @@ Outcome run_count(Session& session, const CountOptions& options) {
     if (const auto* gap = std::get_if<Gap>(&*item)) {
       session.terminal.status(gap_text(*gap));
     }
-    const std::uint64_t before = tally.total();
-    TRY(tally.add(query::counts_in(tally.request(), *item)));
-    if (tally.total() / kProgressEvery > before / kProgressEvery) {
-      session.terminal.progress(fmt::format("{} records counted", grouped(tally.total())));
+    const std::uint64_t before = table.total();
+    TRY(table.add(query::counts_in(table.request(), *item)));
+    if (table.total() / kProgressEvery > before / kProgressEvery) {
+      session.terminal.progress(fmt::format("{} records counted", grouped(table.total())));
     }
   }
-  session.terminal.data(options.format == ListFormat::kJson ? tally.json()
-                                                            : tally.chart(session.global.zone));
+  session.terminal.data(options.format == ListFormat::kJson ? table.json()
+                                                            : table.chart(session.global.zone));
   if (!session.interrupted.load()) {
-    explain_counts(session, where, wanted, options.by, tally);
+    explain_counts(session, where, wanted, options.by, table);
     return ExitCode::kOk;
   }
   session.terminal.status("interrupted: not all records were counted");
@@ -120,19 +120,22 @@ Outcome run_count(Session& session, const CountOptions& options) {
 class CountCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App& verb = *app.add_subcommand("count", "Count records, by level, time or field");
-    verb.add_option("STREAM", records_.words,
+    CLI::App& command = *app.add_subcommand("count", "Count records, by level, time or field");
+    command
+        .add_option("STREAM", records_.positionals,
                     "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
         ->required();
-    verb.add_option("--by", by_, "level, a duration such as 1m, a field, or several: host,status");
-    verb.add_option("--of", of_, "A field with numbers: also their sum, average and percentiles");
-    verb.add_option("-S,--since", records_.since, "Only records from this time on");
-    verb.add_option("-U,--until", records_.until, "Only records before this time");
-    records_.filters.declare(verb);
-    verb.add_flag("--skip-gaps", records_.options.skip_gaps,
-                  "Continue after records that are missing or unreadable");
-    verb.add_option("-o,--output", output_, "table or json [table]");
-    verb.footer(kCountHelp);
+    command.add_option("--by", by_,
+                       "level, a duration such as 1m, a field, or several: host,status");
+    command.add_option("--of", of_,
+                       "A field with numbers: also their sum, average and percentiles");
+    command.add_option("-S,--since", records_.since, "Only records from this time on");
+    command.add_option("-U,--until", records_.until, "Only records before this time");
+    records_.filters.declare(command);
+    command.add_flag("--skip-gaps", records_.options.skip_gaps,
+                     "Continue after records that are missing or unreadable");
+    command.add_option("-o,--output", output_, "table or json [table]");
+    command.footer(kCountHelp);
   }
 
   Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs now) const override {

@@ -52,7 +52,7 @@ stays open. SIGTERM or Ctrl-C ends it with 0; the next start continues there.)";
 
 struct FollowArguments {
   // The files, then the stream.
-  std::vector<std::string> words;
+  std::vector<std::string> positionals;
   bool from_journal = false;
   JournalOptions journal;
   // Those that `append` has, too.
@@ -77,50 +77,54 @@ void add_host(intake::InputOptions& input) {
 }
 
 void FollowArguments::declare(CLI::App& app) {
-  CLI::App* verb =
+  CLI::App* command =
       app.add_subcommand("follow", "Append log files and the journal to a stream as they grow");
-  verb->add_option("FILE", words,
+  command
+      ->add_option("FILE", positionals,
                    "Files or patterns ('/var/log/app/*.log'), and as the last word the stream")
       ->required();
-  append.declare_flags(verb);
-  for (const char* flag : kOnlyForAppend) verb->remove_option(verb->get_option(flag));
-  append.join.declare(*verb, "auto");
-  verb->add_flag("--journal", from_journal, "Also read the journal of systemd; files are optional");
-  verb->add_option("--journal-directory", journal.folder,
-                   "Read the journal in this directory and those in it [that of this machine]");
-  verb->add_option("-u,--unit", journal.units,
+  append.declare_flags(command);
+  for (const char* flag : kOnlyForAppend) command->remove_option(command->get_option(flag));
+  append.join.declare(*command, "auto");
+  command->add_flag("--journal", from_journal,
+                    "Also read the journal of systemd; files are optional");
+  command->add_option("--journal-directory", journal.directory,
+                      "Read the journal in this directory and those in it [that of this machine]");
+  command
+      ->add_option("-u,--unit", journal.units,
                    "Only the journal of this unit; a name or pattern, may be repeated")
       ->expected(1)
       ->take_all()
       ->allow_extra_args(false);
-  verb->add_flag("--all-fields", journal.all_fields,
-                 "Also the journal's fields that hardly ever change, such as machine_id");
-  verb->add_option("--exclude", options.excluded,
+  command->add_flag("--all-fields", journal.all_fields,
+                    "Also the journal's fields that hardly ever change, such as machine_id");
+  command
+      ->add_option("--exclude", options.excluded,
                    "Skip these files: a name ('*.tmp') or a path ('/srv/old/*'); may be repeated")
       ->expected(1)
       ->take_all()
       ->allow_extra_args(false);
-  verb->add_flag("--from-end", options.from_end,
-                 "Skip what the files contain when they are followed for the first time");
-  verb->add_flag("--once", options.once, "End at the ends of the files");
-  verb->add_option("--state", options.state_file,
-                   "File for the positions [~/.local/state/logctl/follow-STREAM.json]");
-  verb->footer(kFollowHelp);
+  command->add_flag("--from-end", options.from_end,
+                    "Skip what the files contain when they are followed for the first time");
+  command->add_flag("--once", options.once, "End at the ends of the files");
+  command->add_option("--state", options.state_file,
+                      "File for the positions [~/.local/state/logctl/follow-STREAM.json]");
+  command->footer(kFollowHelp);
 }
 
 Result<FollowOptions> follow_options(const FollowArguments& arguments) {
   FollowOptions options = arguments.options;
   const JournalOptions& journal = arguments.journal;
-  const bool from_journal = arguments.from_journal || !journal.folder.empty();
+  const bool from_journal = arguments.from_journal || !journal.directory.empty();
   if (!from_journal && (!journal.units.empty() || journal.all_fields)) {
     return fail(Errc::kInvalidArgument, "--unit and --all-fields need --journal");
   }
-  if (arguments.words.size() < 2 && !from_journal) {
+  if (arguments.positionals.size() < 2 && !from_journal) {
     return fail(Errc::kInvalidArgument,
                 "follow needs files and a stream: logctl follow FILE... STREAM; or the journal: "
                 "logctl follow --journal STREAM");
   }
-  options.stream = arguments.words.back();
+  options.stream = arguments.positionals.back();
   TRY_ASSIGN(name, parse_shard_name(options.stream));
   if (name.shard || options.stream.find('/') != std::string::npos) {
     return fail(Errc::kInvalidArgument,
@@ -128,12 +132,13 @@ Result<FollowOptions> follow_options(const FollowArguments& arguments) {
                             "FILE... STREAM",
                             options.stream));
   }
-  for (std::size_t i = 0; i + 1 < arguments.words.size(); ++i) {
-    if (arguments.words[i] == "-") {
+  for (std::size_t i = 0; i + 1 < arguments.positionals.size(); ++i) {
+    if (arguments.positionals[i] == "-") {
       return fail(Errc::kInvalidArgument,
                   "follow reads files; for standard input, use 'logctl append'");
     }
-    options.patterns.push_back(std::filesystem::absolute(arguments.words[i]).lexically_normal());
+    options.patterns.push_back(
+        std::filesystem::absolute(arguments.positionals[i]).lexically_normal());
   }
   for (std::string& pattern : options.excluded) {
     if (pattern.contains('/')) pattern = std::filesystem::absolute(pattern).lexically_normal();

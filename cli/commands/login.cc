@@ -55,32 +55,32 @@ struct LogoutOptions {
 constexpr std::streamsize kTextBytesMax = 64 << 10;
 
 // While it lives, the terminal does not show what is typed.
-class Silence {
+class EchoGuard {
  public:
-  Silence() : changed_(::tcgetattr(STDIN_FILENO, &before_) == 0) {
+  EchoGuard() : changed_(::tcgetattr(STDIN_FILENO, &before_) == 0) {
     termios silent = before_;
     silent.c_lflag &= ~static_cast<tcflag_t>(ECHO);
     silent.c_lflag |= ECHONL;
     if (changed_) ::tcsetattr(STDIN_FILENO, TCSANOW, &silent);
   }
-  ~Silence() {
+  ~EchoGuard() {
     if (changed_) ::tcsetattr(STDIN_FILENO, TCSANOW, &before_);
   }
-  Silence(const Silence&) = delete;
-  Silence& operator=(const Silence&) = delete;
+  EchoGuard(const EchoGuard&) = delete;
+  EchoGuard& operator=(const EchoGuard&) = delete;
 
  private:
   termios before_{};
   const bool changed_;
 };
 
-Result<LoginLine> ask_login(Terminal& terminal, const AccessWords& words) {
-  if (words.token_file) {
+Result<LoginLine> ask_login(Terminal& terminal, const AccessFlags& flags) {
+  if (flags.token_file) {
     return fail(Errc::kInvalidArgument,
                 "nobody logs in with the token: 'logctl --token-file FILE users add NAME --admin' "
                 "prints a login line");
   }
-  if (words.login_file) return read_login_file(*words.login_file);
+  if (flags.login_file) return read_login_file(*flags.login_file);
   std::string text;
   if (::isatty(STDIN_FILENO) == 0) {
     text.resize(kTextBytesMax);
@@ -89,7 +89,7 @@ Result<LoginLine> ask_login(Terminal& terminal, const AccessWords& words) {
     return parse_login_line(text);
   }
   terminal.ask("Paste the login line, which is not shown: ");
-  const Silence silence;
+  const EchoGuard silence;
   if (std::getline(std::cin, text)) return parse_login_line(text);
   return fail(Errc::kCancelled, "nothing was entered");
 }
@@ -119,16 +119,16 @@ Result<void> check_replaced(const std::string& name, const Context& known, const
 }
 
 // The context that the words name, or the current one.
-std::string context_name(const std::string& said, const AccessWords& words,
+std::string context_name(const std::string& given, const AccessFlags& flags,
                          const Contexts& contexts) {
-  if (!said.empty()) return said;
-  if (words.context) return *words.context;
-  if (words.environment_context) return *words.environment_context;
+  if (!given.empty()) return given;
+  if (flags.context) return *flags.context;
+  if (flags.environment_context) return *flags.environment_context;
   return contexts.current.value_or("");
 }
 
 // What the cluster says to a login.
-struct Welcome {
+struct LoginInfo {
   // Of a user that is no administrator.
   std::optional<std::vector<AccessRule>> rules;
   std::vector<ClusterMember> members;
@@ -142,22 +142,22 @@ struct Welcome {
 };
 
 // An error if the login is not accepted.
-Result<Welcome> greet(Client& client) {
+Result<LoginInfo> fetch_login_info(Client& client) {
   TRY_ASSIGN(members, client.members());
   // Administrators see all users, others themselves.
   TRY_ASSIGN(users, client.list_users());
-  Welcome welcome{.rules = std::nullopt, .members = std::move(members)};
+  LoginInfo info{.rules = std::nullopt, .members = std::move(members)};
   const bool admin = users.size() != 1 || print_rules(users.front().rules) == "admin";
-  if (!admin) welcome.rules = std::move(users.front().rules);
-  return welcome;
+  if (!admin) info.rules = std::move(users.front().rules);
+  return info;
 }
 
-Result<Welcome> try_access(const ClusterAccess& access, const GlobalOptions& global) {
+Result<LoginInfo> try_access(const ClusterAccess& access, const GlobalOptions& global) {
   ClientOptions options = access.client();
   options.connect_timeout = global.timeout;
   options.request_timeout = global.timeout;
   auto client = Client::connect(std::move(options));
-  auto found = client ? greet(**client) : std::unexpected(client.error());
+  auto found = client ? fetch_login_info(**client) : std::unexpected(client.error());
   if (found) return found;
   return fail(found.error().code(), "not logged in: " + found.error().message());
 }
@@ -171,13 +171,13 @@ void add_addresses(const std::vector<ClusterMember>& members, std::vector<std::s
 }
 
 // Variables count more than the current context.
-void warn_of_variables(Terminal& terminal, const AccessWords& words, const std::string& name) {
-  if (words.environment_login) {
+void warn_of_variables(Terminal& terminal, const AccessFlags& flags, const std::string& name) {
+  if (flags.environment_login) {
     terminal.status("LOGCTL_LOGIN is set, and is used instead of this login");
-  } else if (words.environment_context && *words.environment_context != name) {
+  } else if (flags.environment_context && *flags.environment_context != name) {
     terminal.status(fmt::format("LOGCTL_CONTEXT is set, so context '{}' is used instead",
-                                *words.environment_context));
-  } else if (words.environment_endpoints) {
+                                *flags.environment_context));
+  } else if (flags.environment_endpoints) {
     terminal.status("LOGCTL_ENDPOINTS is set, and is used instead of the addresses of this login");
   }
 }
@@ -185,16 +185,16 @@ void warn_of_variables(Terminal& terminal, const AccessWords& words, const std::
 // Connects to the cluster to try the login. Stores nothing if that fails.
 Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
                            const std::optional<std::string>& config, const LoginOptions& options) {
-  const AccessWords& words = global.words;
+  const AccessFlags& flags = global.access_flags;
   TRY_ASSIGN(contexts, load_contexts(config));
-  TRY_ASSIGN(login, ask_login(terminal, words));
-  std::string name = context_name(options.context, words, contexts);
+  TRY_ASSIGN(login, ask_login(terminal, flags));
+  std::string name = context_name(options.context, flags, contexts);
   if (name.empty()) name = "default";
   Context& context = contexts.by_name[name];
-  const bool named = !options.context.empty() || words.context;
+  const bool named = !options.context.empty() || flags.context;
   if (!named && !context.endpoints.empty()) TRY(check_replaced(name, context, login));
   if (!login.endpoints.empty()) context.endpoints = std::exchange(login.endpoints, {});
-  if (words.endpoints) context.endpoints = *words.endpoints;
+  if (flags.endpoints) context.endpoints = *flags.endpoints;
   if (context.endpoints.empty()) context.endpoints.emplace_back(kDefaultEndpoint);
   const std::string user = login.user;
   context.login = std::move(login);
@@ -202,12 +202,12 @@ Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
   ClusterAccess access;
   access.endpoints = context.endpoints;
   access.login = context.login;
-  TRY_ASSIGN(welcome, try_access(access, global));
-  if (!words.endpoints) add_addresses(welcome.members, context.endpoints);
+  TRY_ASSIGN(info, try_access(access, global));
+  if (!flags.endpoints) add_addresses(info.members, context.endpoints);
   contexts.current = name;
   TRY(store_contexts(config, contexts));
-  terminal.status(fmt::format("logged in as {}{}; context {}", user, welcome.text(), name));
-  warn_of_variables(terminal, words, name);
+  terminal.status(fmt::format("logged in as {}{}; context {}", user, info.text(), name));
+  warn_of_variables(terminal, flags, name);
   return ExitCode::kOk;
 }
 
@@ -216,7 +216,7 @@ Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
                             const std::optional<std::string>& config,
                             const LogoutOptions& options) {
   TRY_ASSIGN(contexts, load_contexts(config));
-  const std::string name = context_name(options.context, global.words, contexts);
+  const std::string name = context_name(options.context, global.access_flags, contexts);
   if (name.empty()) return fail(Errc::kNotFound, "there is no current context; name one");
   TRY(find_context(contexts, name));
   const std::optional<LoginLine> login = std::exchange(contexts.by_name[name].login, std::nullopt);
@@ -237,9 +237,9 @@ Outcome run_whoami(Session& session) {
                     ? "you have no login for this cluster; see 'logctl login --help'"
                     : access.source);
   }
-  TRY_ASSIGN(welcome, greet(session.client));
+  TRY_ASSIGN(info, fetch_login_info(session.client));
   const std::string name = access.login ? access.login->user : "the cluster's token";
-  session.terminal.data(fmt::format("{}{}; {}\n", name, welcome.text(), access.source));
+  session.terminal.data(fmt::format("{}{}; {}\n", name, info.text(), access.source));
   return ExitCode::kOk;
 }
 

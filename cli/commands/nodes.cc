@@ -23,6 +23,7 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "net/client/client.h"
 #include "net/cluster/cluster_view.h"
 #include "net/reading/pause.h"
 #include "raft/base/error.h"

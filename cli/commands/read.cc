@@ -96,12 +96,12 @@ bool has_space(std::string_view text) {
 
 // host=disk is hot: everything after the operator is the value, although it has no quotes. Other
 // words are queries as they are.
-std::string match_text(const std::string& word) {
+std::string match_text(const std::string& argument) {
   constexpr std::array<std::string_view, 10> kOperators = {
       "==", "!=", "=~", "!~", ">=", "<=", "=", ">", "<", ""};
-  const std::size_t end = std::min(word.find_first_of("=!<>: \t\n\"'`()"), word.size());
-  const std::string_view name = std::string_view(word).substr(0, end);
-  const std::string_view rest = std::string_view(word).substr(end);
+  const std::size_t end = std::min(argument.find_first_of("=!<>: \t\n\"'`()"), argument.size());
+  const std::string_view name = std::string_view(argument).substr(0, end);
+  const std::string_view rest = std::string_view(argument).substr(end);
   const std::string_view found = *std::ranges::find_if(
       kOperators, [&](std::string_view candidate) { return rest.starts_with(candidate); });
   const bool several = std::ranges::any_of(
@@ -113,16 +113,16 @@ std::string match_text(const std::string& word) {
   // Such as level=error msg=boom: no level has a space in it.
   const bool pasted = name == "level";
   if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
-    return word;
+    return argument;
   }
   std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
-  if (!query::Query::parse(word)) return literal;
+  if (!query::Query::parse(argument)) return literal;
   // Text that was pasted from a logfmt line also has its meaning as a query: path="/a b", or
   // status=503 ms=12. Side by side, two values of one field mean either.
   const bool is_quoted = value.starts_with('"') && value.find('"', 1) == value.size() - 1;
-  if (is_quoted && (found == "=" || found == "!=")) return fmt::format("{} {}", literal, word);
+  if (is_quoted && (found == "=" || found == "!=")) return fmt::format("{} {}", literal, argument);
   const bool has_more_pairs = found == "=" && has_space(value) && value.contains('=');
-  return has_more_pairs ? fmt::format("({} OR ({}))", literal, word) : literal;
+  return has_more_pairs ? fmt::format("({} OR ({}))", literal, argument) : literal;
 }
 
 // Checks a query that was made of `written`. The place of an error is left out, because it is not
@@ -152,54 +152,55 @@ Result<std::string> level_text(std::string_view priority) {
 
 }  // namespace
 
-void FilterWords::declare(CLI::App& verb) {
-  verb.add_option(
+void FilterFlags::declare(CLI::App& command) {
+  command.add_option(
       "--query", query,
       "Only records that match, such as 'level:>=warn (timeout OR refused) -host:web1'");
-  verb.add_option("-p,--priority", priority, "This level and above, or a range: info..error");
-  verb.add_option("-g,--grep", grep,
+  command.add_option("-p,--priority", priority, "This level and above, or a range: info..error");
+  command
+      .add_option("-g,--grep", grep,
                   "Only records whose text matches this RE2 pattern, or another -g")
       ->allow_extra_args(false);
-  verb.add_option("-v,--exclude", exclude, "No records whose text matches this pattern")
+  command.add_option("-v,--exclude", exclude, "No records whose text matches this pattern")
       ->allow_extra_args(false);
 }
 
-bool is_filter(std::string_view word) {
-  return has_space(word) || word.find_first_of("=<>:\"'`()") != std::string_view::npos;
+bool is_filter(std::string_view argument) {
+  return has_space(argument) || argument.find_first_of("=<>:\"'`()") != std::string_view::npos;
 }
 
-Result<std::string> query_of(const FilterWords& words) {
+Result<std::string> query_of(const FilterFlags& arguments) {
   std::vector<std::string> parts;
-  if (words.priority) {
-    TRY_ASSIGN(levels, level_text(*words.priority));
+  if (arguments.priority) {
+    TRY_ASSIGN(levels, level_text(*arguments.priority));
     parts.push_back(std::move(levels));
   }
   // Side by side, so that two values of one field mean either.
   std::string matches;
-  for (const std::string& word : words.matches) {
-    const std::string text = match_text(word);
-    const bool single = text != word;
+  for (const std::string& argument : arguments.matches) {
+    const std::string text = match_text(argument);
+    const bool single = text != argument;
     if (single) {
-      TRY(check(text, word));
+      TRY(check(text, argument));
     } else {
-      TRY(flag_value("'" + word + "'", query::Query::parse(text)));
+      TRY(flag_value("'" + argument + "'", query::Query::parse(text)));
     }
     matches += single ? text + " " : "(" + text + ") ";
   }
   if (!matches.empty()) parts.push_back("(" + matches + ")");
-  if (words.query) {
-    TRY(flag_value("--query", query::Query::parse(*words.query)));
-    if (words.query->find_first_not_of(" \t\n") != std::string::npos) {
-      parts.push_back("(" + *words.query + ")");
+  if (arguments.query) {
+    TRY(flag_value("--query", query::Query::parse(*arguments.query)));
+    if (arguments.query->find_first_not_of(" \t\n") != std::string::npos) {
+      parts.push_back("(" + *arguments.query + ")");
     }
   }
   std::vector<std::string> wanted;
-  for (const std::string& pattern : words.grep) {
+  for (const std::string& pattern : arguments.grep) {
     TRY_ASSIGN(text, pattern_text("-g", pattern));
     wanted.push_back(std::move(text));
   }
   if (!wanted.empty()) parts.push_back(fmt::format("({})", fmt::join(wanted, " OR ")));
-  for (const std::string& pattern : words.exclude) {
+  for (const std::string& pattern : arguments.exclude) {
     TRY_ASSIGN(text, pattern_text("-v", pattern));
     parts.push_back("-" + text);
   }
@@ -217,10 +218,10 @@ Result<std::uint64_t> count_of(std::string_view text) {
   return fail(Errc::kInvalidArgument, fmt::format("-n takes a number or 'all', not '{}'", text));
 }
 
-Result<void> split_words(const std::vector<std::string>& words, ReadOptions& options,
-                         FilterWords& filters) {
-  for (const std::string& word : words) {
-    (is_filter(word) ? filters.matches : options.streams).push_back(word);
+Result<void> split_positionals(const std::vector<std::string>& arguments, ReadOptions& options,
+                               FilterFlags& filters) {
+  for (const std::string& argument : arguments) {
+    (is_filter(argument) ? filters.matches : options.streams).push_back(argument);
   }
   if (options.streams.empty())
     return fail(Errc::kInvalidArgument,
@@ -402,43 +403,46 @@ Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options)
 }  // namespace
 
 void ReadArguments::declare(CLI::App& app) {
-  CLI::App& verb =
+  CLI::App& command =
       is_tail ? *app.add_subcommand("tail",
                                     "Show the newest records; with -f also new ones as they arrive")
               : *app.add_subcommand("read", "Read records from the first one to the last one");
-  verb.add_option("STREAM", words,
+  command
+      .add_option("STREAM", positionals,
                   "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
       ->required();
-  verb.add_option("-n,--lines", lines,
-                  is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
-  verb.add_option("-S,--since", since, "Only records from this time on");
-  verb.add_option("-U,--until", until, "Only records before this time");
-  verb.add_option("--by", by, "Whose time that is: event or append [event]");
-  verb.add_option("--from", from, "Start at this offset (STREAM/SHARD) or time, at start or end");
-  filters.declare(verb);
-  verb.add_option("-A,--after", after, "Also the N records after each match");
-  verb.add_option("-B,--before", before, "Also the N records before each match");
-  verb.add_option("-C,--around", around, "Both");
-  verb.add_flag("-r,--reverse", options.reverse, "The newest records first");
-  verb.add_option("--order", order, "Order records by append-time or event-time [append-time]");
-  verb.add_option("-H,--highlight", options.highlight, "Highlight what matches this pattern");
-  verb.add_option("-o,--output", output,
-                  "short, short-iso, verbose, cat, raw, json, json-pretty or logfmt [short]");
-  verb.add_option("--format", record_template,
-                  "%t stream %p shard %o offset %T time %k key %s value %l level %h fields");
-  verb.add_option("--cursor-file", options.cursor_file,
-                  "Start after the cursor in this file, and keep the file up to date");
-  verb.add_flag("--show-cursor", options.show_cursor, "Print the cursor at the end");
-  verb.add_flag("--skip-gaps", options.skip_gaps,
-                "Continue after records that are missing or unreadable");
-  verb.add_option("--fields", fields,
-                  "Show only these fields: host,user.*; or hide some: -host,-user.*");
+  command.add_option(
+      "-n,--lines", lines,
+      is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
+  command.add_option("-S,--since", since, "Only records from this time on");
+  command.add_option("-U,--until", until, "Only records before this time");
+  command.add_option("--by", by, "Whose time that is: event or append [event]");
+  command.add_option("--from", from,
+                     "Start at this offset (STREAM/SHARD) or time, at start or end");
+  filters.declare(command);
+  command.add_option("-A,--after", after, "Also the N records after each match");
+  command.add_option("-B,--before", before, "Also the N records before each match");
+  command.add_option("-C,--around", around, "Both");
+  command.add_flag("-r,--reverse", options.reverse, "The newest records first");
+  command.add_option("--order", order, "Order records by append-time or event-time [append-time]");
+  command.add_option("-H,--highlight", options.highlight, "Highlight what matches this pattern");
+  command.add_option("-o,--output", output,
+                     "short, short-iso, verbose, cat, raw, json, json-pretty or logfmt [short]");
+  command.add_option("--format", record_template,
+                     "%t stream %p shard %o offset %T time %k key %s value %l level %h fields");
+  command.add_option("--cursor-file", options.cursor_file,
+                     "Start after the cursor in this file, and keep the file up to date");
+  command.add_flag("--show-cursor", options.show_cursor, "Print the cursor at the end");
+  command.add_flag("--skip-gaps", options.skip_gaps,
+                   "Continue after records that are missing or unreadable");
+  command.add_option("--fields", fields,
+                     "Show only these fields: host,user.*; or hide some: -host,-user.*");
   if (is_tail) {
-    verb.add_flag("-f,--follow", follow, "Continue with new records as they arrive");
+    command.add_flag("-f,--follow", follow, "Continue with new records as they arrive");
   } else {
-    verb.add_option("--to", to, "Stop before this offset (STREAM/SHARD) or time");
+    command.add_option("--to", to, "Stop before this offset (STREAM/SHARD) or time");
   }
-  verb.footer(is_tail ? kTailHelp : kReadHelp);
+  command.footer(is_tail ? kTailHelp : kReadHelp);
 }
 
 Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now) {
@@ -447,7 +451,7 @@ Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now) {
   }
   ReadOptions options = std::move(arguments.options);
   options.follow = arguments.follow;
-  TRY(split_words(arguments.words, options, arguments.filters));
+  TRY(split_positionals(arguments.positionals, options, arguments.filters));
   if (arguments.by != "event" && arguments.by != "append") {
     return fail(Errc::kInvalidArgument,
                 fmt::format("--by takes event or append, not '{}'", arguments.by));
@@ -504,7 +508,7 @@ Error with_advice(const Error& error) {
 namespace {
 
 // How often an idle tail looks whether it was interrupted.
-constexpr std::chrono::milliseconds kWait{200};
+constexpr std::chrono::milliseconds kTailWait{200};
 constexpr std::chrono::seconds kCursorEvery{1};
 // A steady stream never idles: how long a record waits for others before it is written.
 constexpr std::chrono::milliseconds kFlushEvery{100};
@@ -637,10 +641,10 @@ class Reader {
 
   // All that was there at the start has been handed out. Never so where the tail does not follow.
   [[nodiscard]] bool caught_up(const Tail& tail) const {
-    const auto places = net::parse_cursor(tail.cursor());
-    return places && !ends_.empty() && std::ranges::all_of(ends_, [&](const auto& end) {
-             const auto place = places->find(end.first);
-             return place == places->end() || place->second.offset >= end.second.offset;
+    const auto positions = net::parse_cursor(tail.cursor());
+    return positions && !ends_.empty() && std::ranges::all_of(ends_, [&](const auto& end) {
+             const auto position = positions->find(end.first);
+             return position == positions->end() || position->second.offset >= end.second.offset;
            });
   }
 
@@ -648,7 +652,7 @@ class Reader {
     while (!session_.interrupted.load()) {
       // What was printed is shown as soon as nothing else has arrived.
       const bool hidden = std::exchange(hidden_, false);
-      auto item = tail.next(hidden ? std::chrono::milliseconds(0) : kWait);
+      auto item = tail.next(hidden ? std::chrono::milliseconds(0) : kTailWait);
       if (!item) return std::unexpected(explain(item.error()));
       if (std::holds_alternative<Tail::End>(*item)) return ExitCode::kOk;
       if (const auto* gap = std::get_if<Gap>(&*item)) {
@@ -699,12 +703,12 @@ class Reader {
     std::string text = print_record(record, options_.print);
     if (matches) {
       take(context_.on_match(text));
-    } else if (const auto piece = context_.on_other(std::move(text))) {
+    } else if (const auto chunk = context_.on_other(std::move(text))) {
       if (!keep_last_) {
-        session_.terminal.data(piece->text);
+        session_.terminal.data(chunk->text);
         hidden_ = true;
       } else if (!kept_.empty()) {
-        kept_.back().text += piece->text;
+        kept_.back().text += chunk->text;
       }
     }
     return last || (enough() && !context_.continues());
@@ -723,13 +727,13 @@ class Reader {
   [[nodiscard]] bool enough() const { return options_.count_max && shown_ >= *options_.count_max; }
 
   // Prints a match with what stands before it, or keeps it.
-  void take(ContextLines::Piece match) {
+  void take(ContextLines::Chunk match) {
     if (!keep_last_) return print(match);
     kept_.push_back(std::move(match));
     if (kept_.size() > keep_max_) kept_.pop_front();
   }
 
-  void print(const ContextLines::Piece& match) {
+  void print(const ContextLines::Chunk& match) {
     const OutputFormat format = options_.print.format;
     const bool for_programs =
         !options_.print.record_template &&
@@ -747,7 +751,7 @@ class Reader {
 
   void release_kept() {
     if (options_.by_event_time) std::ranges::reverse(kept_);
-    for (const ContextLines::Piece& match : kept_) print(match);
+    for (const ContextLines::Chunk& match : kept_) print(match);
     kept_.clear();
     keep_last_ = false;
   }
@@ -780,9 +784,9 @@ class Reader {
   [[nodiscard]] std::string cursor(const Tail& tail) const {
     std::string text = tail.cursor();
     if (!options_.to_offset) return text;
-    auto places = net::parse_cursor(text);
-    if (!places) return text;
-    for (auto& [shard, next] : *places) {
+    auto positions = net::parse_cursor(text);
+    if (!positions) return text;
+    for (auto& [shard, next] : *positions) {
       // A read that begins behind its end does not go back.
       const auto begin = begins_.find(shard);
       const net::TailPlace first =
@@ -791,7 +795,7 @@ class Reader {
       const net::TailPlace& last = first.offset < end.offset ? end : first;
       if (last.offset < next.offset) next = last;
     }
-    return net::format_cursor(*places);
+    return net::format_cursor(*positions);
   }
 
   // After the output it stands for is where it cannot be lost: else both a loss of power and the
@@ -799,11 +803,11 @@ class Reader {
   Result<void> save_cursor(Tail& tail) {
     if (!options_.cursor_file || keep_last_) return {};
     saved_at_ = std::chrono::steady_clock::now();
-    std::string place = cursor(tail);
-    if (place.empty() || place == saved_) return {};
+    std::string position = cursor(tail);
+    if (position.empty() || position == saved_) return {};
     session_.terminal.sync();
-    TRY(store_cursor(*options_.cursor_file, place));
-    saved_ = std::move(place);
+    TRY(store_cursor(*options_.cursor_file, position));
+    saved_ = std::move(position);
     return {};
   }
 
@@ -828,7 +832,7 @@ class Reader {
   bool stall_told_ = false;
   std::uint64_t shown_ = 0;
   ContextLines context_;
-  std::deque<ContextLines::Piece> kept_;
+  std::deque<ContextLines::Chunk> kept_;
   std::string saved_;
   std::chrono::steady_clock::time_point saved_at_;
   std::chrono::steady_clock::time_point flushed_at_;

@@ -52,7 +52,7 @@ struct ReadOptions {
 
 // The filters of a command line, as one query (docs/query.md).
 
-struct FilterWords {
+struct FilterFlags {
   std::optional<std::string> query;
   // Words that are no streams: FIELD=value, where the value needs no quotes, or parts of a query.
   std::vector<std::string> matches;
@@ -61,7 +61,7 @@ struct FilterWords {
   std::optional<std::string> priority;
 
   // Adds the flags to a verb.
-  void declare(CLI::App& verb);
+  void declare(CLI::App& command);
 };
 
 // True if the word cannot be the name of a stream, or a pattern of names.
@@ -69,13 +69,13 @@ struct FilterWords {
 
 // Returns a valid query; empty without filters. kInvalidArgument names the flag or word that is
 // wrong.
-[[nodiscard]] Result<std::string> query_of(const FilterWords& words);
+[[nodiscard]] Result<std::string> query_of(const FilterFlags& arguments);
 
 // The arguments of `read` and `tail` as text, and their conversion to options.
 
 struct ReadArguments {
   // STREAM or STREAM/SHARD, and filters (is_filter).
-  std::vector<std::string> words;
+  std::vector<std::string> positionals;
   bool follow = false;
   bool is_tail = false;
   std::optional<std::string> lines;  // a number or "all"
@@ -87,7 +87,7 @@ struct ReadArguments {
   std::string order = "append-time";
   std::optional<std::string> from;
   std::optional<std::string> to;
-  FilterWords filters;
+  FilterFlags filters;
   std::string output = "short";
   std::optional<std::string> record_template;
   std::optional<std::string> fields;

@@ -26,6 +26,7 @@
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "net/client/administration.h"
+#include "net/client/client.h"
 #include "net/reading/stream_choice.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
@@ -189,13 +190,13 @@ std::string group_table(const std::vector<Balance::Group>& groups) {
   return table.text();
 }
 
-std::string move_lines(std::span<const Balance::Move> moves, const char* verb, Zone zone) {
+std::string move_lines(std::span<const Balance::Move> moves, const char* command, Zone zone) {
   std::string text;
   for (const Balance::Move& move : moves) {
     text += fmt::format("  {}{} {} from group {} to {}: {}\n",
                         move.time == 0 ? "" : short_time(move.time, zone) + "  ",
-                        name_of(move.stream, move.shard), verb, move.from.value(), move.to.value(),
-                        move.reason);
+                        name_of(move.stream, move.shard), command, move.from.value(),
+                        move.to.value(), move.reason);
   }
   return text;
 }
@@ -325,8 +326,8 @@ void ShardArguments::declare(CLI::App& app) {
   balance->add_flag("--dry-run", dry_run,
                     "Show all moves that it would make, even while it is off");
   balance->footer(kBalanceHelp);
-  for (CLI::App* verb : {list, balance})
-    verb->add_option("-o,--output", output, "table or json [table]");
+  for (CLI::App* command : {list, balance})
+    command->add_option("-o,--output", output, "table or json [table]");
 }
 
 Result<Action> ShardArguments::prepare(const CLI::App& parsed) const {

@@ -20,6 +20,7 @@
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "net/client/client.h"
 #include "net/text/quantity_text.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"

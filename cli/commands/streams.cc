@@ -398,10 +398,10 @@ Result<void> cut_at_time(Session& session, const ShardName& name, TimeUs time,
   TRY_ASSIGN(tail, session.client.tail({.streams = {name.stream},
                                         .shard = name.shard,
                                         .start = {.kind = TailStart::Kind::kTime, .time = time}}));
-  TRY_ASSIGN(places, net::parse_cursor(tail->cursor()));
-  for (const auto& [key, place] : places) {
+  TRY_ASSIGN(positions, net::parse_cursor(tail->cursor()));
+  for (const auto& [key, position] : positions) {
     const auto cut = std::ranges::find(cuts, key.shard, &Cut::shard);
-    if (cut != cuts.end()) cut->before = std::clamp(place.offset, cut->start, cut->next);
+    if (cut != cuts.end()) cut->before = std::clamp(position.offset, cut->start, cut->next);
   }
   return {};
 }
@@ -480,27 +480,27 @@ struct StreamsArguments {
   std::string output = "table";
 };
 
-void declare_streams(CLI::App& app, StreamsArguments& words) {
+void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   CLI::App* streams =
       app.add_subcommand("streams", "Create, list, describe, change, trim, delete streams");
   streams->require_subcommand(1);
   streams->footer(kStreamsHelp);
-  const auto with_output = [&words](CLI::App* verb) {
-    verb->add_option("-o,--output", words.output, "table or json [table]");
+  const auto with_output = [&arguments](CLI::App* command) {
+    command->add_option("-o,--output", arguments.output, "table or json [table]");
   };
   CLI::App* create = streams->add_subcommand("create", "Create a stream");
   create
-      ->add_option("STREAM", words.create.stream,
+      ->add_option("STREAM", arguments.create.stream,
                    "Its name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
       ->required();
-  create->add_option("-s,--shards", words.shards,
+  create->add_option("-s,--shards", arguments.shards,
                      "Number of shards; it cannot change later [the node's default: 4]");
-  create->add_option("--retention", words.retention,
+  create->add_option("--retention", arguments.retention,
                      "Keep records this long, or 'forever' [the node's default: 7d]");
-  create->add_option("--retention-bytes", words.retention_bytes,
+  create->add_option("--retention-bytes", arguments.retention_bytes,
                      "Keep at most this much, or 'unlimited'");
   create
-      ->add_option("--config", words.config,
+      ->add_option("--config", arguments.config,
                    "A Kafka topic setting, such as cleanup.policy=compact; may be repeated")
       ->expected(1)
       ->take_all()
@@ -509,51 +509,52 @@ void declare_streams(CLI::App& app, StreamsArguments& words) {
   with_output(create);
   with_output(streams->add_subcommand("ls", "List streams"));
   CLI::App* set = streams->add_subcommand("set", "Change how long a stream keeps records");
-  set->add_option("STREAM", words.set.stream, "The stream")->required();
-  set->add_option("--retention", words.retention, "Keep records this long, or 'forever'");
-  set->add_option("--retention-bytes", words.retention_bytes,
+  set->add_option("STREAM", arguments.set.stream, "The stream")->required();
+  set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
+  set->add_option("--retention-bytes", arguments.retention_bytes,
                   "Keep at most this much, or 'unlimited'");
   set->footer(kStreamsSetHelp);
   with_output(set);
   CLI::App* describe =
       streams->add_subcommand("describe", "Show the shards of a stream, their offsets and sizes");
-  describe->add_option("STREAM", words.describe.stream, "The stream")->required();
+  describe->add_option("STREAM", arguments.describe.stream, "The stream")->required();
   with_output(describe);
   CLI::App* trim = streams->add_subcommand("trim", "Delete the oldest records");
-  trim->add_option("STREAM", words.trim.stream, "The stream, or STREAM/SHARD")->required();
+  trim->add_option("STREAM", arguments.trim.stream, "The stream, or STREAM/SHARD")->required();
   trim->add_option(
-          "--before", words.before,
+          "--before", arguments.before,
           "Delete what was appended before this time; with STREAM/SHARD also: before this offset")
       ->required();
   trim->footer(kStreamsTrimHelp);
-  trim->add_flag("-y,--yes", words.trim.yes, "Do not ask for confirmation");
-  trim->add_flag("--dry-run", words.trim.dry_run, "Only show what would be deleted");
+  trim->add_flag("-y,--yes", arguments.trim.yes, "Do not ask for confirmation");
+  trim->add_flag("--dry-run", arguments.trim.dry_run, "Only show what would be deleted");
   CLI::App* remove = streams->add_subcommand("delete", "Delete a stream and its records");
-  remove->add_option("STREAM", words.remove.stream, "The stream")->required();
+  remove->add_option("STREAM", arguments.remove.stream, "The stream")->required();
   remove->footer(kStreamsDeleteHelp);
-  remove->add_flag("-y,--yes", words.remove.yes, "Do not ask for confirmation");
-  remove->add_flag("--dry-run", words.remove.dry_run, "Only show what would be deleted");
+  remove->add_flag("-y,--yes", arguments.remove.yes, "Do not ask for confirmation");
+  remove->add_flag("--dry-run", arguments.remove.dry_run, "Only show what would be deleted");
 }
 
-Result<StreamChanges> retention_options(const StreamsArguments& words) {
+Result<StreamChanges> retention_options(const StreamsArguments& arguments) {
   StreamChanges changes;
-  if (words.retention == "forever") {
+  if (arguments.retention == "forever") {
     changes.retention = milliseconds(-1);
-  } else if (words.retention) {
-    TRY_ASSIGN(retention, flag_value("--retention", parse_duration(*words.retention)));
+  } else if (arguments.retention) {
+    TRY_ASSIGN(retention, flag_value("--retention", parse_duration(*arguments.retention)));
     changes.retention = std::chrono::ceil<milliseconds>(retention);
     if (retention.count() == 0) {
       return fail(
           Errc::kInvalidArgument,
           fmt::format("--retention: '{}' would keep nothing; write how long to keep records, "
                       "like 7d, or 'forever'",
-                      *words.retention));
+                      *arguments.retention));
     }
   }
-  if (words.retention_bytes == "unlimited") {
+  if (arguments.retention_bytes == "unlimited") {
     changes.retention_bytes = -1;
-  } else if (words.retention_bytes) {
-    TRY_ASSIGN(bytes, flag_value("--retention-bytes", parse_size_limit(*words.retention_bytes)));
+  } else if (arguments.retention_bytes) {
+    TRY_ASSIGN(bytes,
+               flag_value("--retention-bytes", parse_size_limit(*arguments.retention_bytes)));
     changes.retention_bytes = static_cast<std::int64_t>(bytes);
     if (bytes == 0) {
       return fail(Errc::kInvalidArgument,
@@ -563,17 +564,17 @@ Result<StreamChanges> retention_options(const StreamsArguments& words) {
   return changes;
 }
 
-Result<Action> prepare_create(const StreamsArguments& words) {
-  StreamsCreateOptions options = words.create;
-  if (words.shards) {
+Result<Action> prepare_create(const StreamsArguments& arguments) {
+  StreamsCreateOptions options = arguments.create;
+  if (arguments.shards) {
     constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
-    TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*words.shards, kMost)));
+    TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*arguments.shards, kMost)));
     options.settings.shards = static_cast<std::uint32_t>(shards);
   }
-  TRY_ASSIGN(retention, retention_options(words));
+  TRY_ASSIGN(retention, retention_options(arguments));
   options.settings.retention = retention.retention;
   options.settings.retention_bytes = retention.retention_bytes;
-  for (const std::string& setting : words.config) {
+  for (const std::string& setting : arguments.config) {
     const std::size_t equals = setting.find('=');
     if (equals == std::string::npos || equals == 0) {
       return fail(Errc::kInvalidArgument,
@@ -581,45 +582,46 @@ Result<Action> prepare_create(const StreamsArguments& words) {
     }
     options.settings.config[setting.substr(0, equals)] = setting.substr(equals + 1);
   }
-  TRY_ASSIGN(format, parse_list_format(words.output));
+  TRY_ASSIGN(format, parse_list_format(arguments.output));
   options.format = format;
   return with_client(run_streams_create, options);
 }
 
-Result<Action> prepare_set(const StreamsArguments& words) {
-  StreamsSetOptions options = words.set;
-  TRY_ASSIGN(changes, retention_options(words));
+Result<Action> prepare_set(const StreamsArguments& arguments) {
+  StreamsSetOptions options = arguments.set;
+  TRY_ASSIGN(changes, retention_options(arguments));
   if (!changes.retention && !changes.retention_bytes) {
     return fail(Errc::kInvalidArgument, "nothing to change: add --retention or --retention-bytes");
   }
   options.changes = changes;
-  TRY_ASSIGN(format, parse_list_format(words.output));
+  TRY_ASSIGN(format, parse_list_format(arguments.output));
   options.format = format;
   return with_client(run_streams_set, options);
 }
 
-Result<Action> prepare_trim(const StreamsArguments& words, TimeUs now) {
-  StreamsTrimOptions options = words.trim;
-  if (words.before.find_first_not_of("0123456789") != std::string::npos) {
-    TRY_ASSIGN(time, flag_value("--before", parse_time(words.before, now)));
+Result<Action> prepare_trim(const StreamsArguments& arguments, TimeUs now) {
+  StreamsTrimOptions options = arguments.trim;
+  if (arguments.before.find_first_not_of("0123456789") != std::string::npos) {
+    TRY_ASSIGN(time, flag_value("--before", parse_time(arguments.before, now)));
     options.before_time = time;
     return with_client(run_streams_trim, options);
   }
-  TRY_ASSIGN(before, flag_value("--before", parse_whole_number(words.before)));
+  TRY_ASSIGN(before, flag_value("--before", parse_whole_number(arguments.before)));
   options.before = before;
   return with_client(run_streams_trim, options);
 }
 
-Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& words, TimeUs now) {
+Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& arguments,
+                               TimeUs now) {
   const std::string& name = streams.get_subcommands().front()->get_name();
-  if (name == "create") return prepare_create(words);
-  if (name == "set") return prepare_set(words);
-  if (name == "trim") return prepare_trim(words, now);
-  if (name == "delete") return with_client(run_streams_delete, words.remove);
-  TRY_ASSIGN(format, parse_list_format(words.output));
+  if (name == "create") return prepare_create(arguments);
+  if (name == "set") return prepare_set(arguments);
+  if (name == "trim") return prepare_trim(arguments, now);
+  if (name == "delete") return with_client(run_streams_delete, arguments.remove);
+  TRY_ASSIGN(format, parse_list_format(arguments.output));
   if (name == "ls") return with_client(run_streams_list, StreamsListOptions{.format = format});
   return with_client(run_streams_describe,
-                     StreamsDescribeOptions{.stream = words.describe.stream, .format = format});
+                     StreamsDescribeOptions{.stream = arguments.describe.stream, .format = format});
 }
 
 class StreamsCommand final : public Command {

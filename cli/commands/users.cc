@@ -233,7 +233,7 @@ std::string time_of_use(const User::Key& key, Zone zone) {
 }
 
 // The rights, and then the limits that have no column.
-std::string rights_text(const User& user) {
+std::string permissions_text(const User& user) {
   std::string text = print_rules(user.rules);
   if (user.search_cpu > 0) text += fmt::format("; search-cpu {}%", user.search_cpu);
   if (user.max_shards) text += fmt::format("; max-shards {}", *user.max_shards);
@@ -247,7 +247,7 @@ std::string table_of(const std::vector<User>& users, Zone zone) {
     const bool locked_out = user.keys.empty();
     table.add({user.name, locked_out ? "none" : std::to_string(user.keys.front().number),
                locked_out ? "-" : time_of_use(user.keys.front(), zone), rate_text(user.write_rate),
-               rate_text(user.read_rate), rights_text(user)});
+               rate_text(user.read_rate), permissions_text(user)});
     for (const User::Key& key : user.keys | std::views::drop(1)) {
       table.add({"", std::to_string(key.number), time_of_use(key, zone)});
     }
@@ -256,7 +256,7 @@ std::string table_of(const std::vector<User>& users, Zone zone) {
 }
 
 // What changes when a cluster gets its first user.
-std::string_view news_of_first_user(Session& session) {
+std::string_view first_user_notice(Session& session) {
   const auto stat = session.client.stat();
   if (!stat || !stat->insecure) {
     return "From now on everybody has to log in to this cluster. Log in yourself with 'logctl "
@@ -280,7 +280,7 @@ Outcome run_users_add(Session& session, const UsersAddOptions& options) {
   if (!made) return explain(made.error(), change_of(options.user, "added"));
   session.terminal.status(describe(user));
   const Outcome told = tell_key(session, options.user, *made);
-  if (users.empty()) session.terminal.status(news_of_first_user(session));
+  if (users.empty()) session.terminal.status(first_user_notice(session));
   hint_at_missing_streams(session, user.rules);
   return told;
 }
@@ -384,12 +384,12 @@ struct UserArguments {
 
   // Adds the verbs to `app`, which keeps references to this object.
   void declare(CLI::App& app);
-  // Returns the action after `app` has parsed `verb`. kInvalidArgument
+  // Returns the action after `app` has parsed `command`. kInvalidArgument
   // names the wrong flag.
-  [[nodiscard]] Result<Action> prepare(const CLI::App& verb) const;
+  [[nodiscard]] Result<Action> prepare(const CLI::App& command) const;
 };
 
-constexpr std::array<std::string_view, 4> kRights = {"read", "write", "manage", "group"};
+constexpr std::array<std::string_view, 4> kPermissions = {"read", "write", "manage", "group"};
 
 // Names have no commas, so "app,web" means both. The node checks the names.
 void add_rules(std::string_view right, const std::vector<std::string>& lists,
@@ -408,7 +408,7 @@ Result<AccessRule> parse_rule(std::string_view text) {
   const std::size_t space = std::min(text.find(' '), text.size());
   const std::string right(text.substr(0, space));
   const std::size_t names = std::min(text.find_first_not_of(' ', space), text.size());
-  std::vector<std::string> known(kRights.begin(), kRights.end());
+  std::vector<std::string> known(kPermissions.begin(), kPermissions.end());
   known.emplace_back("admin");
   const bool is_known = std::ranges::find(known, right) != known.end();
   if (is_known && (right == "admin") == (names == text.size())) {
@@ -420,23 +420,23 @@ Result<AccessRule> parse_rule(std::string_view text) {
                           nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
 }
 
-void declare_settings(CLI::App* verb, UserArguments& words) {
-  verb->add_option("USER", words.user, "The name of the user")->required();
-  verb->add_flag("--admin", words.admin, "Everything, on all streams; also changes users");
-  const auto rule = [verb](const char* flag, std::vector<std::string>& names, const char* help) {
-    verb->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
+void declare_settings(CLI::App* command, UserArguments& arguments) {
+  command->add_option("USER", arguments.user, "The name of the user")->required();
+  command->add_flag("--admin", arguments.admin, "Everything, on all streams; also changes users");
+  const auto rule = [command](const char* flag, std::vector<std::string>& names, const char* help) {
+    command->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
   };
-  rule("--read", words.read, "Read these streams: NAME, or the beginning of names and '*'");
-  rule("--write", words.write, "Append to these streams, and create them");
-  rule("--manage", words.manage, "Create, change, trim and delete these streams");
-  rule("--group", words.group, "Use, move and delete these consumer groups of Kafka clients");
-  verb->add_option("--write-rate", words.write_rate,
-                   "Limit on each node, such as 10MiB/s, or 'unlimited'");
-  verb->add_option("--read-rate", words.read_rate, "The same for reading");
-  verb->add_option("--search-cpu", words.search_cpu,
-                   "CPU for searches on each node: 50% (of a core), or 'unlimited'");
-  verb->add_option("--max-shards", words.max_shards,
-                   "Shards in all streams that the user creates (default: 10000)");
+  rule("--read", arguments.read, "Read these streams: NAME, or the beginning of names and '*'");
+  rule("--write", arguments.write, "Append to these streams, and create them");
+  rule("--manage", arguments.manage, "Create, change, trim and delete these streams");
+  rule("--group", arguments.group, "Use, move and delete these consumer groups of Kafka clients");
+  command->add_option("--write-rate", arguments.write_rate,
+                      "Limit on each node, such as 10MiB/s, or 'unlimited'");
+  command->add_option("--read-rate", arguments.read_rate, "The same for reading");
+  command->add_option("--search-cpu", arguments.search_cpu,
+                      "CPU for searches on each node: 50% (of a core), or 'unlimited'");
+  command->add_option("--max-shards", arguments.max_shards,
+                      "Shards in all streams that the user creates (default: 10000)");
 }
 
 std::optional<std::uint32_t> whole_number(std::string_view text) {
@@ -457,32 +457,33 @@ Result<std::uint32_t> parse_search_cpu(std::string_view text) {
                           text));
 }
 
-Result<UserSettings> settings_of(const UserArguments& words) {
+Result<UserSettings> settings_of(const UserArguments& arguments) {
   UserSettings settings;
-  if (words.admin) settings.rules.push_back({.right = "admin", .names = {}});
-  add_rules("read", words.read, settings.rules);
-  add_rules("write", words.write, settings.rules);
-  add_rules("manage", words.manage, settings.rules);
-  add_rules("group", words.group, settings.rules);
-  TRY_ASSIGN(write_rate, rate_flag("--write-rate", words.write_rate));
-  TRY_ASSIGN(read_rate, rate_flag("--read-rate", words.read_rate));
+  if (arguments.admin) settings.rules.push_back({.right = "admin", .names = {}});
+  add_rules("read", arguments.read, settings.rules);
+  add_rules("write", arguments.write, settings.rules);
+  add_rules("manage", arguments.manage, settings.rules);
+  add_rules("group", arguments.group, settings.rules);
+  TRY_ASSIGN(write_rate, rate_flag("--write-rate", arguments.write_rate));
+  TRY_ASSIGN(read_rate, rate_flag("--read-rate", arguments.read_rate));
   settings.write_rate = write_rate;
   settings.read_rate = read_rate;
-  if (words.search_cpu) {
-    TRY_ASSIGN(percent, parse_search_cpu(*words.search_cpu));
+  if (arguments.search_cpu) {
+    TRY_ASSIGN(percent, parse_search_cpu(*arguments.search_cpu));
     settings.search_cpu = percent;
   }
-  if (words.max_shards) settings.max_shards = whole_number(*words.max_shards);
-  if (words.max_shards && !settings.max_shards) {
-    return fail(Errc::kInvalidArgument,
-                fmt::format("--max-shards: '{}' must be a number, such as 500", *words.max_shards));
+  if (arguments.max_shards) settings.max_shards = whole_number(*arguments.max_shards);
+  if (arguments.max_shards && !settings.max_shards) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("--max-shards: '{}' must be a number, such as 500", *arguments.max_shards));
   }
   return settings;
 }
 
-Result<Action> prepare_set(const UserArguments& words, UserSettings settings) {
-  UsersSetOptions options{.user = words.user, .settings = std::move(settings), .revoked = {}};
-  for (const std::string& text : words.revoked) {
+Result<Action> prepare_set(const UserArguments& arguments, UserSettings settings) {
+  UsersSetOptions options{.user = arguments.user, .settings = std::move(settings), .revoked = {}};
+  for (const std::string& text : arguments.revoked) {
     TRY_ASSIGN(rule, parse_rule(text));
     options.revoked.push_back(std::move(rule));
   }
@@ -495,14 +496,14 @@ Result<Action> prepare_set(const UserArguments& words, UserSettings settings) {
               "--revoke or a limit");
 }
 
-Result<Action> prepare_key(const CLI::App& key, const UserArguments& words) {
+Result<Action> prepare_key(const CLI::App& key, const UserArguments& arguments) {
   if (key.get_subcommands().front()->get_name() == "add")
-    return with_client(run_key_add, KeyAddOptions{.user = words.user});
+    return with_client(run_key_add, KeyAddOptions{.user = arguments.user});
   constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
-  TRY_ASSIGN(number, flag_value("NUMBER", parse_whole_number(words.key, kMost)));
-  return with_client(run_key_remove, KeyRemoveOptions{.user = words.user,
+  TRY_ASSIGN(number, flag_value("NUMBER", parse_whole_number(arguments.key, kMost)));
+  return with_client(run_key_remove, KeyRemoveOptions{.user = arguments.user,
                                                       .number = static_cast<std::uint32_t>(number),
-                                                      .yes = words.yes});
+                                                      .yes = arguments.yes});
 }
 
 void UserArguments::declare(CLI::App& app) {
@@ -536,8 +537,8 @@ void UserArguments::declare(CLI::App& app) {
   drop->add_flag("-y,--yes", yes, "Do not ask for confirmation");
 }
 
-Result<Action> UserArguments::prepare(const CLI::App& verb) const {
-  const CLI::App& change = *verb.get_subcommands().front();
+Result<Action> UserArguments::prepare(const CLI::App& command) const {
+  const CLI::App& change = *command.get_subcommands().front();
   const std::string& name = change.get_name();
   if (name == "key") return prepare_key(change, *this);
   if (name == "rm")

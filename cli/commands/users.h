@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "net/client/client.h"
+
 namespace lignum::cli {
 
 // "read app-*, web; write app". "-" if there are no rules.

@@ -133,13 +133,13 @@ class Printer final : public storage::ScrubVisitor {
     }
     // Of other kinds the file as a whole is meant.
     const bool placed = finding.kind == FindingKind::kDamage || finding.kind == FindingKind::kTorn;
-    std::string place;
+    std::string location;
     if (placed && finding.byte + finding.bytes != 0) {
-      place = fmt::format(" byte {}", finding.byte);
-      if (finding.bytes != 0) place += fmt::format(" ({} bytes)", finding.bytes);
+      location = fmt::format(" byte {}", finding.byte);
+      if (finding.bytes != 0) location += fmt::format(" ({} bytes)", finding.bytes);
     }
     terminal_.data(fmt::format("{:9} {}{}: {}\n{:10}{}\n", storage::finding_kind_name(finding.kind),
-                               visible(finding.path), place, visible(finding.what), "",
+                               visible(finding.path), location, visible(finding.what), "",
                                visible(finding.meaning)));
   }
 

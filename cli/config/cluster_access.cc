@@ -47,46 +47,46 @@ void add_login(ClusterAccess& access, LoginLine login, std::string source) {
   access.source = std::move(source);
 }
 
-Result<ClusterAccess> access_by_flags(const AccessWords& words) {
-  ClusterAccess access{.endpoints = words.endpoints.value_or(std::vector<std::string>()),
+Result<ClusterAccess> access_by_flags(const AccessFlags& flags) {
+  ClusterAccess access{.endpoints = flags.endpoints.value_or(std::vector<std::string>()),
                        .login = std::nullopt,
                        .token = {},
-                       .insecure = words.insecure,
+                       .insecure = flags.insecure,
                        .source = {},
                        .warning = {}};
-  if (words.token_file && words.login_file) {
+  if (flags.token_file && flags.login_file) {
     return fail(Errc::kInvalidArgument, "use either --token-file or --login-file");
   }
-  if (words.token_file) {
-    TRY_ASSIGN(token, flag_value("--token-file", read_token(*words.token_file)));
+  if (flags.token_file) {
+    TRY_ASSIGN(token, flag_value("--token-file", read_token(*flags.token_file)));
     access.token = std::move(token);
     access.source = "the token of --token-file";
   }
-  if (words.login_file) {
-    TRY_ASSIGN(login, flag_value("--login-file", read_login_file(*words.login_file)));
+  if (flags.login_file) {
+    TRY_ASSIGN(login, flag_value("--login-file", read_login_file(*flags.login_file)));
     add_login(access, std::move(login), "the login of --login-file");
   }
   return access;
 }
 
-Result<void> add_variables(const AccessWords& words, ClusterAccess& access) {
-  if (access.endpoints.empty() && words.environment_endpoints) {
+Result<void> add_variables(const AccessFlags& flags, ClusterAccess& access) {
+  if (access.endpoints.empty() && flags.environment_endpoints) {
     TRY_ASSIGN(endpoints,
-               flag_value("LOGCTL_ENDPOINTS", parse_endpoints(*words.environment_endpoints)));
+               flag_value("LOGCTL_ENDPOINTS", parse_endpoints(*flags.environment_endpoints)));
     access.endpoints = std::move(endpoints);
   }
-  if (!access.identifies() && words.environment_login) {
-    TRY_ASSIGN(login, flag_value("LOGCTL_LOGIN", parse_login_line(*words.environment_login)));
+  if (!access.identifies() && flags.environment_login) {
+    TRY_ASSIGN(login, flag_value("LOGCTL_LOGIN", parse_login_line(*flags.environment_login)));
     add_login(access, std::move(login), "the login of LOGCTL_LOGIN");
   }
   return {};
 }
 
-Result<void> add_context(const AccessWords& words, const std::optional<std::string>& config,
+Result<void> add_context(const AccessFlags& flags, const std::optional<std::string>& config,
                          ClusterAccess& access) {
   TRY_ASSIGN(contexts, load_contexts(config));
-  const auto& said = words.context ? words.context : words.environment_context;
-  const auto& name = said ? said : contexts.current;
+  const auto& given = flags.context ? flags.context : flags.environment_context;
+  const auto& name = given ? given : contexts.current;
   if (!name) return {};
   TRY_ASSIGN(context, find_context(contexts, *name));
   if (access.endpoints.empty()) access.endpoints = context.endpoints;
@@ -110,12 +110,12 @@ ClientOptions ClusterAccess::client() const {
   return options;
 }
 
-Result<ClusterAccess> choose_access(const AccessWords& words,
+Result<ClusterAccess> choose_access(const AccessFlags& flags,
                                     const std::optional<std::string>& config) {
-  TRY_ASSIGN(access, access_by_flags(words));
-  if (!words.context) TRY(add_variables(words, access));
-  if (const auto added = add_context(words, config, access); !added) {
-    if (words.context || access.endpoints.empty()) return std::unexpected(added.error());
+  TRY_ASSIGN(access, access_by_flags(flags));
+  if (!flags.context) TRY(add_variables(flags, access));
+  if (const auto added = add_context(flags, config, access); !added) {
+    if (flags.context || access.endpoints.empty()) return std::unexpected(added.error());
     if (!access.identifies()) access.source = "no login was read: " + added.error().message();
   }
   if (access.endpoints.empty()) access.endpoints.emplace_back(kDefaultEndpoint);

@@ -14,7 +14,7 @@ namespace lignum::cli {
 
 // What flags and environment variables say about it. Variables and files are not parsed yet: errors
 // in them do not matter if they are not used.
-struct AccessWords {
+struct AccessFlags {
   std::optional<std::vector<std::string>> endpoints;  // --endpoints
   std::optional<std::string> context;                 // --context
   std::optional<std::string> token_file;              // --token-file
@@ -48,7 +48,7 @@ struct ClusterAccess {
 //
 // kNotFound if a context or a file does not exist, kInvalidArgument if what is used is wrong. If
 // other words have the addresses, a context that cannot be read is only a missing login.
-[[nodiscard]] Result<ClusterAccess> choose_access(const AccessWords& words,
+[[nodiscard]] Result<ClusterAccess> choose_access(const AccessFlags& flags,
                                                   const std::optional<std::string>& config);
 
 // Reads a login line from a file, such as /dev/stdin. Errors name the file.

@@ -17,51 +17,52 @@ namespace lignum::cli {
 
 namespace {
 
-using WordList = std::vector<std::string>;
+using StringList = std::vector<std::string>;
 
 // What stands before the last word, and where that leads.
-struct Place {
-  const CLI::App* verb = nullptr;
+struct CompletionTarget {
+  const CLI::App* command = nullptr;
   // The flag whose value the last word is, or none.
   const CLI::Option* flag = nullptr;
 };
 
-const CLI::Option* flag_of(const CLI::App* verb, const std::string& word) {
-  for (; verb != nullptr; verb = verb->get_parent()) {
-    if (const CLI::Option* option = verb->get_option_no_throw(word)) return option;
+const CLI::Option* flag_of(const CLI::App* command, const std::string& argument) {
+  for (; command != nullptr; command = command->get_parent()) {
+    if (const CLI::Option* option = command->get_option_no_throw(argument)) return option;
   }
   return nullptr;
 }
 
-Place place_of(const CLI::App& app, const WordList& words) {
-  const WordList before(words.begin(), words.empty() ? words.end() : words.end() - 1);
-  Place place{.verb = verb_place(app, before).verb, .flag = nullptr};
+CompletionTarget target_of(const CLI::App& app, const StringList& arguments) {
+  const StringList before(arguments.begin(),
+                          arguments.empty() ? arguments.end() : arguments.end() - 1);
+  CompletionTarget target{.command = find_command(app, before).command, .flag = nullptr};
   const bool flags_ended = std::ranges::find(before, "--") != before.end();
-  if (before.empty() || flags_ended || !before.back().starts_with('-')) return place;
-  const CLI::Option* option = flag_of(place.verb, before.back());
-  if (option != nullptr && option->get_items_expected_max() > 0) place.flag = option;
-  return place;
+  if (before.empty() || flags_ended || !before.back().starts_with('-')) return target;
+  const CLI::Option* option = flag_of(target.command, before.back());
+  if (option != nullptr && option->get_items_expected_max() > 0) target.flag = option;
+  return target;
 }
 
-WordList outputs_of(std::string_view verb) {
-  if (verb == "append") return {"json"};
-  if (verb == "read" || verb == "tail") {
+StringList outputs_of(std::string_view command) {
+  if (command == "append") return {"json"};
+  if (command == "read" || command == "tail") {
     return {"short", "short-iso", "verbose", "cat", "raw", "json", "json-pretty", "logfmt"};
   }
   return {"table", "json"};
 }
 
 // The values of a flag that takes only certain ones, or has names for some.
-WordList values_of(const CLI::App& verb, const CLI::Option& flag) {
+StringList values_of(const CLI::App& command, const CLI::Option& flag) {
   const std::string name = flag.get_lnames().empty() ? "" : flag.get_lnames().front();
-  if (name == "output") return outputs_of(verb.get_name());
+  if (name == "output") return outputs_of(command.get_name());
   if (name == "priority" || name == "level") {
     return {"trace", "debug", "info", "notice", "warn", "error", "critical", "alert", "fatal"};
   }
   if (name == "compress") return {"none", "gzip", "snappy", "lz4", "zstd"};
   if (name == "color") return {"auto", "always", "never"};
   if (name == "retention") return {"forever"};
-  if (name == "by" && verb.get_name() == "count") return {"level", "1m", "1h"};
+  if (name == "by" && command.get_name() == "count") return {"level", "1m", "1h"};
   if (name == "by") return {"event", "append"};
   if (name == "order") return {"append-time", "event-time"};
   if (name == "from") return {"start", "end"};
@@ -77,62 +78,63 @@ NameKind name_of_flag(const CLI::Option& flag) {
   return of_stream ? NameKind::kStream : NameKind::kNone;
 }
 
-WordList candidates(const CLI::App& app, const WordList& words) {
-  const Place place = place_of(app, words);
-  if (place.flag != nullptr) return values_of(*place.verb, *place.flag);
-  if (!words.empty() && words.back().starts_with('-')) return names_of_flags(*place.verb);
-  const std::string& verb = place.verb->get_name();
-  if (verb == "log-level") return {"trace", "debug", "info", "warn", "error"};
-  if (verb == "completion") return {"bash", "zsh", "fish"};
-  return names_of_verbs(*place.verb);
+StringList candidates(const CLI::App& app, const StringList& arguments) {
+  const CompletionTarget target = target_of(app, arguments);
+  if (target.flag != nullptr) return values_of(*target.command, *target.flag);
+  if (!arguments.empty() && arguments.back().starts_with('-')) return flag_names(*target.command);
+  const std::string& command = target.command->get_name();
+  if (command == "log-level") return {"trace", "debug", "info", "warn", "error"};
+  if (command == "completion") return {"bash", "zsh", "fish"};
+  return command_names(*target.command);
 }
 
 }  // namespace
 
-WordList words_at_end(const CLI::App& app, const WordList& words) {
-  const std::string prefix = words.empty() ? std::string() : words.back();
-  WordList found = candidates(app, words);
-  std::erase_if(found, [&](const std::string& word) { return !word.starts_with(prefix); });
+StringList completions_at_end(const CLI::App& app, const StringList& arguments) {
+  const std::string prefix = arguments.empty() ? std::string() : arguments.back();
+  StringList found = candidates(app, arguments);
+  std::erase_if(found, [&](const std::string& argument) { return !argument.starts_with(prefix); });
   return found;
 }
 
-NameKind name_at_end(const CLI::App& app, const WordList& words) {
-  if (words.empty() || words.back().starts_with('-')) return NameKind::kNone;
-  const Place place = place_of(app, words);
-  if (place.flag != nullptr) return name_of_flag(*place.flag);
+NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
+  if (arguments.empty() || arguments.back().starts_with('-')) return NameKind::kNone;
+  const CompletionTarget target = target_of(app, arguments);
+  if (target.flag != nullptr) return name_of_flag(*target.flag);
   // The shell completes the first word, which is a file.
-  const bool is_file = words.size() < 2 || words[words.size() - 2] == "follow";
-  const CLI::App* const above = place.verb->get_parent();
-  const std::string verb =
-      (above == nullptr || above == &app ? "" : above->get_name() + " ") + place.verb->get_name();
-  if (verb == "follow" && is_file) return NameKind::kNone;
-  if (verb == "consumers seek" && words[words.size() - 2] != "seek") return NameKind::kStream;
+  const bool is_file = arguments.size() < 2 || arguments[arguments.size() - 2] == "follow";
+  const CLI::App* const above = target.command->get_parent();
+  const std::string command = (above == nullptr || above == &app ? "" : above->get_name() + " ") +
+                              target.command->get_name();
+  if (command == "follow" && is_file) return NameKind::kNone;
+  if (command == "consumers seek" && arguments[arguments.size() - 2] != "seek")
+    return NameKind::kStream;
   using Row = std::pair<std::string_view, NameKind>;
-  static constexpr std::array<Row, 23> kVerbs = {{{"append", NameKind::kStream},
-                                                  {"follow", NameKind::kStream},
-                                                  {"read", NameKind::kStream},
-                                                  {"tail", NameKind::kStream},
-                                                  {"count", NameKind::kStream},
-                                                  {"streams describe", NameKind::kStream},
-                                                  {"streams set", NameKind::kStream},
-                                                  {"streams trim", NameKind::kStream},
-                                                  {"streams delete", NameKind::kStream},
-                                                  {"shards ls", NameKind::kStream},
-                                                  {"shards move", NameKind::kStream},
-                                                  {"consumers describe", NameKind::kConsumers},
-                                                  {"consumers seek", NameKind::kConsumers},
-                                                  {"consumers delete", NameKind::kConsumers},
-                                                  {"users set", NameKind::kUser},
-                                                  {"users rm", NameKind::kUser},
-                                                  {"key add", NameKind::kUser},
-                                                  {"key rm", NameKind::kUser},
-                                                  {"login", NameKind::kContext},
-                                                  {"logout", NameKind::kContext},
-                                                  {"context use", NameKind::kContext},
-                                                  {"context show", NameKind::kContext},
-                                                  {"context rm", NameKind::kContext}}};
-  const auto* const found = std::ranges::find(kVerbs, verb, &Row::first);
-  return found == kVerbs.end() ? NameKind::kNone : found->second;
+  static constexpr std::array<Row, 23> kCommands = {{{"append", NameKind::kStream},
+                                                     {"follow", NameKind::kStream},
+                                                     {"read", NameKind::kStream},
+                                                     {"tail", NameKind::kStream},
+                                                     {"count", NameKind::kStream},
+                                                     {"streams describe", NameKind::kStream},
+                                                     {"streams set", NameKind::kStream},
+                                                     {"streams trim", NameKind::kStream},
+                                                     {"streams delete", NameKind::kStream},
+                                                     {"shards ls", NameKind::kStream},
+                                                     {"shards move", NameKind::kStream},
+                                                     {"consumers describe", NameKind::kConsumers},
+                                                     {"consumers seek", NameKind::kConsumers},
+                                                     {"consumers delete", NameKind::kConsumers},
+                                                     {"users set", NameKind::kUser},
+                                                     {"users rm", NameKind::kUser},
+                                                     {"key add", NameKind::kUser},
+                                                     {"key rm", NameKind::kUser},
+                                                     {"login", NameKind::kContext},
+                                                     {"logout", NameKind::kContext},
+                                                     {"context use", NameKind::kContext},
+                                                     {"context show", NameKind::kContext},
+                                                     {"context rm", NameKind::kContext}}};
+  const auto* const found = std::ranges::find(kCommands, command, &Row::first);
+  return found == kCommands.end() ? NameKind::kNone : found->second;
 }
 
 namespace {

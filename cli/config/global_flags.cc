@@ -27,20 +27,20 @@ std::optional<std::string> variable(const char* name) {
 
 }  // namespace
 
-Result<AccessWords> environment_access() {
-  AccessWords words;
-  words.environment_endpoints = variable("LOGCTL_ENDPOINTS");
-  words.environment_context = variable("LOGCTL_CONTEXT");
-  words.environment_login = variable("LOGCTL_LOGIN");
+Result<AccessFlags> environment_access() {
+  AccessFlags flags;
+  flags.environment_endpoints = variable("LOGCTL_ENDPOINTS");
+  flags.environment_context = variable("LOGCTL_CONTEXT");
+  flags.environment_login = variable("LOGCTL_LOGIN");
   const std::string insecure = variable("LOGCTL_INSECURE").value_or("false");
-  words.insecure = insecure == "true" || insecure == "1";
-  if (words.insecure || insecure == "false" || insecure == "0") return words;
+  flags.insecure = insecure == "true" || insecure == "1";
+  if (flags.insecure || insecure == "false" || insecure == "0") return flags;
   return fail(Errc::kInvalidArgument,
               fmt::format("LOGCTL_INSECURE: '{}' is neither true nor false", insecure));
 }
 
 // CLI11 could take the variables by itself, but then would not tell a flag from a variable.
-void GlobalWords::declare(CLI::App& app) {
+void GlobalFlags::declare(CLI::App& app) {
   app.add_option("-e,--endpoints", endpoints,
                  "HOST:PORT,... of nodes (LOGCTL_ENDPOINTS) [127.0.0.1:7400]");
   app.add_option("--context", context,
@@ -58,23 +58,23 @@ void GlobalWords::declare(CLI::App& app) {
   app.add_flag("--utc", utc, "Times without a zone are UTC, printed and written ones");
 }
 
-Result<GlobalOptions> GlobalWords::options() const {
+Result<GlobalOptions> GlobalFlags::options() const {
   GlobalOptions global;
   global.quiet = quiet;
   global.zone = utc ? Zone::kUtc : Zone::kLocal;
-  TRY_ASSIGN(words, environment_access());
-  global.words = std::move(words);
-  global.words.context = context;
-  global.words.token_file = token_file;
-  global.words.login_file = login_file;
-  global.words.insecure = global.words.insecure || insecure;
+  TRY_ASSIGN(flags, environment_access());
+  global.access_flags = std::move(flags);
+  global.access_flags.context = context;
+  global.access_flags.token_file = token_file;
+  global.access_flags.login_file = login_file;
+  global.access_flags.insecure = global.access_flags.insecure || insecure;
   if (endpoints) {
     TRY_ASSIGN(parsed, flag_value("--endpoints", parse_endpoints(*endpoints)));
-    global.words.endpoints = std::move(parsed);
+    global.access_flags.endpoints = std::move(parsed);
   }
   const auto from_environment = variable("LOGCTL_TIMEOUT");
-  if (const auto& said = timeout ? timeout : from_environment) {
-    TRY_ASSIGN(parsed, flag_value(timeout ? "--timeout" : "LOGCTL_TIMEOUT", parse_wait(*said)));
+  if (const auto& given = timeout ? timeout : from_environment) {
+    TRY_ASSIGN(parsed, flag_value(timeout ? "--timeout" : "LOGCTL_TIMEOUT", parse_wait(*given)));
     global.timeout = parsed;
   }
   if (color != "auto" && color != "always" && color != "never") {

@@ -18,8 +18,8 @@ class App;
 namespace lignum::cli {
 
 struct GlobalOptions {
-  AccessWords words;
-  // What follows from `words` and the configuration file.
+  AccessFlags access_flags;
+  // What follows from `access_flags` and the configuration file.
   ClusterAccess access;
   std::chrono::milliseconds timeout{10000};
   ColorChoice color = ColorChoice::kAuto;
@@ -28,7 +28,7 @@ struct GlobalOptions {
   Zone zone = Zone::kLocal;
 };
 
-struct GlobalWords {
+struct GlobalFlags {
   std::optional<std::string> endpoints;
   std::optional<std::string> context;
   std::optional<std::string> token_file;
@@ -47,6 +47,6 @@ struct GlobalWords {
 
 // Returns what the environment variables say. An empty variable counts as not set. kInvalidArgument
 // if LOGCTL_INSECURE is wrong.
-[[nodiscard]] Result<AccessWords> environment_access();
+[[nodiscard]] Result<AccessFlags> environment_access();
 
 }  // namespace lignum::cli

@@ -15,21 +15,22 @@ class App;
 
 namespace lignum::cli {
 
-// The innermost verb that `words` name, and the index of the first word after it. Flags and their
-// values are skipped.
-struct VerbPlace {
-  const CLI::App* verb = nullptr;
+// The innermost verb that `arguments` name, and the index of the first word after it. Flags and
+// their values are skipped.
+struct CommandPosition {
+  const CLI::App* command = nullptr;
   std::size_t next = 0;
 };
-[[nodiscard]] VerbPlace verb_place(const CLI::App& app, const std::vector<std::string>& words);
+[[nodiscard]] CommandPosition find_command(const CLI::App& app,
+                                           const std::vector<std::string>& arguments);
 
-[[nodiscard]] std::vector<std::string> names_of_verbs(const CLI::App& app);
+[[nodiscard]] std::vector<std::string> command_names(const CLI::App& app);
 // Returns the "--long" flags of the verb and of the verbs above it.
-[[nodiscard]] std::vector<std::string> names_of_flags(const CLI::App& app);
+[[nodiscard]] std::vector<std::string> flag_names(const CLI::App& app);
 
 // Returns kInvalidArgument with a message that names the first unknown verb or flag and a similar
 // known one. If all are known, it contains `message`.
-[[nodiscard]] Error refuse_words(const CLI::App& app, const std::vector<std::string>& words,
-                                 std::string_view message);
+[[nodiscard]] Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments,
+                                std::string_view message);
 
 }  // namespace lignum::cli

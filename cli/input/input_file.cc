@@ -99,7 +99,7 @@ std::string describe_range(std::string_view file, intake::InputFormat format, st
   return fmt::format("{}s {} to {} of {}", item_name(format), first, last, input_name(file));
 }
 
-std::string shell_word(std::string_view text) {
+std::string shell_quote(std::string_view text) {
   std::string word = "'";
   for (const char c : text) {
     if (c == '\'') {
@@ -111,18 +111,18 @@ std::string shell_word(std::string_view text) {
   return word + "'";
 }
 
-std::string InputPlace::describe() const {
+std::string InputPosition::describe() const {
   const std::string_view name = input_name(file);
   return item == 0 ? std::string(name) : fmt::format("{}: {} {}", name, item_name(format), item);
 }
 
-std::string InputPlace::how_to_go_on(std::string_view stream) const {
+std::string InputPosition::how_to_go_on(std::string_view stream) const {
   if (file == "-") {
     return fmt::format("append your input again from {} {} on", item_name(format), item);
   }
   return fmt::format("append the rest: {} -n +{} {} | logctl append {}",
                      format == intake::InputFormat::kNull ? "tail -z" : "tail", item,
-                     shell_word(file), stream);
+                     shell_quote(file), stream);
 }
 
 void ReadAhead::read_until(const Alarm& alarm) {

@@ -66,10 +66,10 @@ class InputFile {
                                          std::size_t first, std::size_t last);
 
 // Quotes `text` for a shell if necessary: 'it'\''s'.
-[[nodiscard]] std::string shell_word(std::string_view text);
+[[nodiscard]] std::string shell_quote(std::string_view text);
 
 // A place in the input. Items count from 1; 0 means the whole file.
-struct InputPlace {
+struct InputPosition {
   std::string file;
   std::size_t item = 0;
   intake::InputFormat format = intake::InputFormat::kLines;

@@ -156,8 +156,8 @@ std::optional<intake::Item> JoinedItems::take() {
     return intake::Item{
         .text = current_.text, .container = std::move(current_.container), .age = current_.age};
   }
-  if (piece_) next_number_ = (number_ = items_.number()) + 1;
-  return std::exchange(piece_, std::nullopt);
+  if (chunk_) next_number_ = (number_ = items_.number()) + 1;
+  return std::exchange(chunk_, std::nullopt);
 }
 
 Result<bool> JoinedItems::read() {
@@ -178,12 +178,12 @@ Result<bool> JoinedItems::read() {
     lines_.end({.parts = true});
     return false;
   }
-  if (item->continues || in_pieces_) {
+  if (item->continues || in_chunks_) {
     lines_.end({.parts = true});
-    in_pieces_ = item->continues;
-    piece_ = item;
+    in_chunks_ = item->continues;
+    chunk_ = item;
   } else if (lines_.passes(item->text)) {
-    piece_ = item;
+    chunk_ = item;
   } else {
     const std::size_t number = items_.number();
     lines_.add({.text = std::string(item->text), .begin = number, .end = number + 1}, now_);

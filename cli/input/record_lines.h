@@ -133,8 +133,8 @@ class JoinedItems {
   RecordLines lines_;
   JoinedLines current_;
   // Follows the complete records: a piece, or a line that needs no joining.
-  std::optional<intake::Item> piece_;
-  bool in_pieces_ = false;
+  std::optional<intake::Item> chunk_;
+  bool in_chunks_ = false;
   std::optional<Error> error_;
   // Advances only while there is no input.
   RecordLines::Clock::time_point now_;

@@ -60,21 +60,21 @@ std::vector<FieldView> FieldChoice::chosen(const ReadRecord& record) const {
   return fields;
 }
 
-ContextLines::Piece ContextLines::on_match(const std::string& text) {
-  Piece piece{.text = {}, .after_a_break = std::exchange(left_out_, false)};
-  piece.is_cut = piece.after_a_break && before_.size() < size_.before;
-  for (const std::string& earlier : before_) piece.text += earlier;
-  piece.text += text;
+ContextLines::Chunk ContextLines::on_match(const std::string& text) {
+  Chunk chunk{.text = {}, .after_a_break = std::exchange(left_out_, false)};
+  chunk.is_cut = chunk.after_a_break && before_.size() < size_.before;
+  for (const std::string& earlier : before_) chunk.text += earlier;
+  chunk.text += text;
   before_.clear();
   bytes_ = 0;
   after_left_ = size_.after;
-  return piece;
+  return chunk;
 }
 
-std::optional<ContextLines::Piece> ContextLines::on_other(std::string text) {
+std::optional<ContextLines::Chunk> ContextLines::on_other(std::string text) {
   if (after_left_ > 0) {
     --after_left_;
-    return Piece{.text = std::move(text)};
+    return Chunk{.text = std::move(text)};
   }
   bytes_ += text.size();
   before_.push_back(std::move(text));
@@ -239,7 +239,7 @@ std::string print_fields(const ReadRecord& record) {
 }
 
 // What may stand behind a '%' of a template.
-constexpr std::string_view kLetters = "tpoTEkslhn%";
+constexpr std::string_view kTemplateLetters = "tpoTEkslhn%";
 
 std::string expand_letter(char letter, const ReadRecord& record) {
   switch (letter) {
@@ -346,7 +346,7 @@ Result<void> check_template(std::string_view text) {
     }
     if (text[i] != '%') continue;
     const std::string_view letter = text.substr(i + 1, 1);
-    if (letter.empty() || !kLetters.contains(letter.front())) {
+    if (letter.empty() || !kTemplateLetters.contains(letter.front())) {
       return fail(Errc::kInvalidArgument,
                   fmt::format("'%{}' is unknown; use %t stream, %p shard, %o offset, %T append "
                               "time, %E event time, %k key, %s value, %l level, %h fields, %n "

@@ -55,7 +55,7 @@ class ContextLines {
 
   explicit ContextLines(ContextSize size) : size_(size) {}
 
-  struct Piece {
+  struct Chunk {
     std::string text;
     // Records were left out since the last piece.
     bool after_a_break = false;
@@ -63,9 +63,9 @@ class ContextLines {
     bool is_cut = false;
   };
   // Returns the match, after the records before it that were not printed yet.
-  [[nodiscard]] Piece on_match(const std::string& text);
+  [[nodiscard]] Chunk on_match(const std::string& text);
   // Returns a record that follows a match. Nothing if it is kept for the next match.
-  [[nodiscard]] std::optional<Piece> on_other(std::string text);
+  [[nodiscard]] std::optional<Chunk> on_other(std::string text);
   // True if the next records belong to the last match.
   [[nodiscard]] bool continues() const { return after_left_ > 0; }
 

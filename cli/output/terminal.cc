@@ -53,7 +53,7 @@ Terminal::~Terminal() { flush(); }
 void Terminal::give_up(int reason) {
   // It may want to write, too.
   buffer_.clear();
-  if (const auto act = std::exchange(last_act_, nullptr)) act();
+  if (const auto act = std::exchange(exit_hook_, nullptr)) act();
   // Whoever read us is gone; that is how pipelines end. Anything else is worth a word.
   if (reason == EPIPE && !reader_required_) std::_Exit(static_cast<int>(ExitCode::kOk));
   error("cannot write to standard output: " + std::generic_category().message(reason));
@@ -73,8 +73,8 @@ void Terminal::flush() {
     if (written < 0 && errno == EINTR) continue;
     if (written < 0 && errno == EAGAIN) {
       // Whoever made the pipe does not want to wait for it; we have to.
-      pollfd room{.fd = STDOUT_FILENO, .events = POLLOUT, .revents = 0};
-      ::poll(&room, 1, -1);
+      pollfd writable{.fd = STDOUT_FILENO, .events = POLLOUT, .revents = 0};
+      ::poll(&writable, 1, -1);
       continue;
     }
     if (written < 0) give_up(errno);

@@ -51,7 +51,7 @@ class Terminal {
   // more than the output.
   void require_reader() { reader_required_ = true; }
   // `act` is called before the program ends because output cannot be written. May be null.
-  void set_last_act(std::function<void()> act) { last_act_ = std::move(act); }
+  void set_exit_hook(std::function<void()> act) { exit_hook_ = std::move(act); }
 
   void data(std::string_view text);
   // Writes all buffered data.
@@ -79,7 +79,7 @@ class Terminal {
   bool reader_required_ = false;
   // The last line on the terminal is from progress().
   bool in_progress_ = false;
-  std::function<void()> last_act_;
+  std::function<void()> exit_hook_;
   std::string buffer_;
 };
 

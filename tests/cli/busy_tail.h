@@ -98,7 +98,7 @@ class BusyClient final : public Client {
     return none();
   }
   void flush() override {}
-  bool flush_for(std::chrono::milliseconds /*patience*/) override { return true; }
+  bool flush_for(std::chrono::milliseconds /*timeout*/) override { return true; }
   std::optional<Error> append_trouble() override { return std::nullopt; }
   void close() override {}
   Result<StreamDescription> create_stream(std::string_view /*name*/,

@@ -44,43 +44,44 @@ constexpr TimeUs kNow = 1'700'000'000'000'000;
 
 // Parses a command line with the flags of one command only.
 template <class Arguments>
-Arguments parse_flags(const std::vector<std::string>& words, Arguments arguments = {}) {
+Arguments parse_flags(const std::vector<std::string>& arguments, Arguments flags = {}) {
   CLI::App app;
-  arguments.declare(app);
-  app.parse(std::vector<std::string>(words.rbegin(), words.rend()));
-  return arguments;
+  flags.declare(app);
+  app.parse(std::vector<std::string>(arguments.rbegin(), arguments.rend()));
+  return flags;
 }
 
-AppendOptions append_options(const std::vector<std::string>& words) {
-  return resolve(parse_flags<AppendArguments>(words)).value();
+AppendOptions append_options(const std::vector<std::string>& arguments) {
+  return resolve(parse_flags<AppendArguments>(arguments)).value();
 }
 
-ReadOptions read_options(const std::vector<std::string>& words) {
-  return resolve(parse_flags(words, ReadArguments{.is_tail = words.front() == "tail"}), kNow)
+ReadOptions read_options(const std::vector<std::string>& arguments) {
+  return resolve(parse_flags(arguments, ReadArguments{.is_tail = arguments.front() == "tail"}),
+                 kNow)
       .value();
 }
 
-BenchAppendOptions bench_append_options(const std::vector<std::string>& words) {
-  return parse_flags<BenchArguments>(words).append_options().value();
+BenchAppendOptions bench_append_options(const std::vector<std::string>& arguments) {
+  return parse_flags<BenchArguments>(arguments).append_options().value();
 }
 
-BenchLimitOptions bench_limit_options(const std::vector<std::string>& words) {
-  return parse_flags<BenchArguments>(words).limit_options().value();
+BenchBaselineOptions bench_baseline_options(const std::vector<std::string>& arguments) {
+  return parse_flags<BenchArguments>(arguments).baseline_options().value();
 }
 
-BenchReadOptions bench_read_options(const std::vector<std::string>& words) {
-  return parse_flags<BenchArguments>(words).read_options().value();
+BenchReadOptions bench_read_options(const std::vector<std::string>& arguments) {
+  return parse_flags<BenchArguments>(arguments).read_options().value();
 }
 
-std::string refusal_of(const std::vector<std::string>& words) {
-  const auto parsed = parse_command_line(words, kNow);
+std::string parse_error_of(const std::vector<std::string>& arguments) {
+  const auto parsed = parse_command_line(arguments, kNow);
   if (parsed) return "was accepted";
   EXPECT_EQ(parsed.error().code(), Errc::kInvalidArgument);
   return parsed.error().message();
 }
 
-GlobalOptions global_of(const std::vector<std::string>& words) {
-  auto parsed = parse_command_line(words, kNow);
+GlobalOptions global_of(const std::vector<std::string>& arguments) {
+  auto parsed = parse_command_line(arguments, kNow);
   EXPECT_TRUE(parsed) << parsed.error().message();
   return parsed ? std::get<CommandLine>(*parsed).global : GlobalOptions{};
 }
@@ -88,9 +89,10 @@ GlobalOptions global_of(const std::vector<std::string>& words) {
 // -1 would be the end of every shard: a trim to there deletes everything.
 TEST(CommandLine, AnOffsetIsAWholeNumberFromZeroOn) {
   for (const std::string text : {"-1", "1.5", "0x10", " 7", "1e3", ""}) {
-    EXPECT_THAT(refusal_of({"streams", "trim", "app/0", "--before=" + text}), HasSubstr("--before"))
+    EXPECT_THAT(parse_error_of({"streams", "trim", "app/0", "--before=" + text}),
+                HasSubstr("--before"))
         << text;
-    EXPECT_THAT(refusal_of({"append", "app/0", "--expect-offset=" + text}),
+    EXPECT_THAT(parse_error_of({"append", "app/0", "--expect-offset=" + text}),
                 HasSubstr("--expect-offset"))
         << text;
   }
@@ -100,9 +102,10 @@ TEST(CommandLine, AnOffsetIsAWholeNumberFromZeroOn) {
 TEST(CommandLine, AnOffsetBeyondTheLargestNumberIsRefused) {
   for (const std::string text : {"18446744073709551616", "99999999999999999999"}) {
     const std::string why = "'" + text + "' is too large; the largest is 18446744073709551615";
-    EXPECT_EQ(refusal_of({"streams", "trim", "app/0", "--yes", "--before", text}),
+    EXPECT_EQ(parse_error_of({"streams", "trim", "app/0", "--yes", "--before", text}),
               "--before: " + why);
-    EXPECT_EQ(refusal_of({"append", "app/0", "--expect-offset", text}), "--expect-offset: " + why);
+    EXPECT_EQ(parse_error_of({"append", "app/0", "--expect-offset", text}),
+              "--expect-offset: " + why);
   }
 }
 
@@ -111,36 +114,38 @@ TEST(CommandLine, AZeroInFrontMakesNoOctalNumber) {
     EXPECT_EQ(append_options({"append", "app/0", "--expect-offset", text}).expected_offset, number);
     EXPECT_EQ(bench_read_options({"bench", "read", "--stream", "s", "--repeat", text}).repeat,
               number);
-    EXPECT_EQ(bench_limit_options({"bench", "limit", "--replicas", text}).replicas, number);
+    EXPECT_EQ(bench_baseline_options({"bench", "limit", "--replicas", text}).replicas, number);
   }
 }
 
 TEST(CommandLine, WrongNumbersNameTheirFlag) {
-  EXPECT_EQ(refusal_of({"streams", "create", "app", "--shards", "4294967297"}),
+  EXPECT_EQ(parse_error_of({"streams", "create", "app", "--shards", "4294967297"}),
             "--shards: '4294967297' is too large; the largest is 4294967295");
-  EXPECT_THAT(refusal_of({"bench", "read", "--stream", "s", "--repeat", "x"}),
+  EXPECT_THAT(parse_error_of({"bench", "read", "--stream", "s", "--repeat", "x"}),
               HasSubstr("--repeat: 'x' is not a whole number"));
-  EXPECT_THAT(refusal_of({"bench", "limit", "--replicas", "-1"}), HasSubstr("--replicas: '-1'"));
-  EXPECT_THAT(refusal_of({"bench", "append", "--rate", "fast"}), HasSubstr("--rate: 'fast'"));
-  EXPECT_THAT(refusal_of({"bench", "append", "--rate", "inf"}), HasSubstr("--rate: 'inf'"));
-  EXPECT_THAT(refusal_of({"bench", "append", "--in-flight", "1,x"}), HasSubstr("--in-flight: 'x'"));
-  EXPECT_THAT(refusal_of({"bench", "limit", "--files", "x"}), HasSubstr("--files: 'x'"));
+  EXPECT_THAT(parse_error_of({"bench", "limit", "--replicas", "-1"}),
+              HasSubstr("--replicas: '-1'"));
+  EXPECT_THAT(parse_error_of({"bench", "append", "--rate", "fast"}), HasSubstr("--rate: 'fast'"));
+  EXPECT_THAT(parse_error_of({"bench", "append", "--rate", "inf"}), HasSubstr("--rate: 'inf'"));
+  EXPECT_THAT(parse_error_of({"bench", "append", "--in-flight", "1,x"}),
+              HasSubstr("--in-flight: 'x'"));
+  EXPECT_THAT(parse_error_of({"bench", "limit", "--files", "x"}), HasSubstr("--files: 'x'"));
 }
 
 TEST(CommandLine, GlobalFlagsStandBeforeOrBehindTheVerb) {
   const std::vector<std::string> endpoints = {"a:1", "b:2"};
-  EXPECT_EQ(global_of({"-e", "a:1,b:2", "stat"}).words.endpoints, endpoints);
-  EXPECT_EQ(global_of({"stat", "--endpoints", "a:1,b:2"}).words.endpoints, endpoints);
-  EXPECT_EQ(global_of({"stat"}).words.endpoints, std::nullopt);
+  EXPECT_EQ(global_of({"-e", "a:1,b:2", "stat"}).access_flags.endpoints, endpoints);
+  EXPECT_EQ(global_of({"stat", "--endpoints", "a:1,b:2"}).access_flags.endpoints, endpoints);
+  EXPECT_EQ(global_of({"stat"}).access_flags.endpoints, std::nullopt);
   EXPECT_EQ(global_of({"stat", "--timeout", "1500ms"}).timeout, milliseconds(1500));
   EXPECT_EQ(global_of({"--color", "always", "stat"}).color, ColorChoice::kAlways);
   EXPECT_TRUE(global_of({"stat", "-q"}).quiet);
-  EXPECT_EQ(global_of({"--context", "prod", "stat"}).words.context, "prod");
-  EXPECT_THAT(refusal_of({"--color", "blue", "stat"}), HasSubstr("auto, always or never"));
-  EXPECT_THAT(refusal_of({"-e", "nowhere", "stat"}), HasSubstr("HOST:PORT"));
-  EXPECT_THAT(refusal_of({"-e", "localhost:73247", "stat"}), HasSubstr("1 to 65535"));
-  EXPECT_THAT(refusal_of({"-e", "localhost:0", "stat"}), HasSubstr("1 to 65535"));
-  EXPECT_THAT(refusal_of({"--timeout", "5", "stat"}), HasSubstr("not a duration"));
+  EXPECT_EQ(global_of({"--context", "prod", "stat"}).access_flags.context, "prod");
+  EXPECT_THAT(parse_error_of({"--color", "blue", "stat"}), HasSubstr("auto, always or never"));
+  EXPECT_THAT(parse_error_of({"-e", "nowhere", "stat"}), HasSubstr("HOST:PORT"));
+  EXPECT_THAT(parse_error_of({"-e", "localhost:73247", "stat"}), HasSubstr("1 to 65535"));
+  EXPECT_THAT(parse_error_of({"-e", "localhost:0", "stat"}), HasSubstr("1 to 65535"));
+  EXPECT_THAT(parse_error_of({"--timeout", "5", "stat"}), HasSubstr("not a duration"));
 }
 
 class Variable {
@@ -159,52 +164,52 @@ TEST(CommandLine, EnvironmentStandsBehindFlags) {
   const Variable context("LOGCTL_CONTEXT", "prod");
   const Variable timeout("LOGCTL_TIMEOUT", "3s");
   const GlobalOptions plain = global_of({"stat"});
-  EXPECT_EQ(plain.words.endpoints, std::nullopt);
-  EXPECT_EQ(plain.words.context, std::nullopt);
-  EXPECT_EQ(plain.words.environment_endpoints, "env:1");
-  EXPECT_EQ(plain.words.environment_context, "prod");
+  EXPECT_EQ(plain.access_flags.endpoints, std::nullopt);
+  EXPECT_EQ(plain.access_flags.context, std::nullopt);
+  EXPECT_EQ(plain.access_flags.environment_endpoints, "env:1");
+  EXPECT_EQ(plain.access_flags.environment_context, "prod");
   EXPECT_EQ(plain.timeout, milliseconds(3000));
-  const GlobalOptions said =
+  const GlobalOptions given =
       global_of({"-e", "flag:2", "--context", "test", "--timeout", "1s", "stat"});
-  EXPECT_THAT(*said.words.endpoints, ElementsAre("flag:2"));
-  EXPECT_EQ(said.words.context, "test");
-  EXPECT_EQ(said.timeout, milliseconds(1000));
+  EXPECT_THAT(*given.access_flags.endpoints, ElementsAre("flag:2"));
+  EXPECT_EQ(given.access_flags.context, "test");
+  EXPECT_EQ(given.timeout, milliseconds(1000));
 }
 
 TEST(CommandLine, LoginsAreInFilesAndVariablesNeverInFlags) {
   const Variable login("LOGCTL_LOGIN", "lignum://...");
-  EXPECT_EQ(global_of({"stat"}).words.environment_login, "lignum://...");
-  EXPECT_EQ(global_of({"--login-file", "l", "stat"}).words.login_file, "l");
-  EXPECT_EQ(global_of({"stat", "--token-file", "t"}).words.token_file, "t");
-  EXPECT_THAT(refusal_of({"stat", "--login", "x"}), HasSubstr("there is no flag '--login'"));
-  EXPECT_THAT(refusal_of({"stat", "--token", "x"}), HasSubstr("there is no flag '--token'"));
+  EXPECT_EQ(global_of({"stat"}).access_flags.environment_login, "lignum://...");
+  EXPECT_EQ(global_of({"--login-file", "l", "stat"}).access_flags.login_file, "l");
+  EXPECT_EQ(global_of({"stat", "--token-file", "t"}).access_flags.token_file, "t");
+  EXPECT_THAT(parse_error_of({"stat", "--login", "x"}), HasSubstr("there is no flag '--login'"));
+  EXPECT_THAT(parse_error_of({"stat", "--token", "x"}), HasSubstr("there is no flag '--token'"));
 }
 
 TEST(CommandLine, InsecureIsAFlagOrAVariable) {
-  EXPECT_FALSE(global_of({"stat"}).words.insecure);
-  EXPECT_TRUE(global_of({"stat", "--insecure"}).words.insecure);
+  EXPECT_FALSE(global_of({"stat"}).access_flags.insecure);
+  EXPECT_TRUE(global_of({"stat", "--insecure"}).access_flags.insecure);
   for (const auto& [text, insecure] :
        {std::pair("true", true), std::pair("1", true), std::pair("false", false),
         std::pair("0", false), std::pair("", false)}) {
     const Variable variable("LOGCTL_INSECURE", text);
-    EXPECT_EQ(global_of({"stat"}).words.insecure, insecure) << text;
+    EXPECT_EQ(global_of({"stat"}).access_flags.insecure, insecure) << text;
   }
   const Variable variable("LOGCTL_INSECURE", "yes");
-  EXPECT_THAT(refusal_of({"stat"}), HasSubstr("LOGCTL_INSECURE: 'yes'"));
+  EXPECT_THAT(parse_error_of({"stat"}), HasSubstr("LOGCTL_INSECURE: 'yes'"));
 }
 
 TEST(CommandLine, AnEmptyVariableCountsAsNotSet) {
   const Variable endpoints("LOGCTL_ENDPOINTS", "");
   const Variable timeout("LOGCTL_TIMEOUT", "");
-  EXPECT_EQ(global_of({"stat"}).words.environment_endpoints, std::nullopt);
+  EXPECT_EQ(global_of({"stat"}).access_flags.environment_endpoints, std::nullopt);
   EXPECT_EQ(global_of({"stat"}).timeout, milliseconds(10000));
   // An empty flag is a mistake: a variable of a script that was not set.
-  EXPECT_THAT(refusal_of({"-e", "", "stat"}), HasSubstr("--endpoints: no endpoint"));
+  EXPECT_THAT(parse_error_of({"-e", "", "stat"}), HasSubstr("--endpoints: no endpoint"));
 }
 
 TEST(CommandLine, AWrongVariableIsNamed) {
   const Variable timeout("LOGCTL_TIMEOUT", "soon");
-  EXPECT_THAT(refusal_of({"stat"}), HasSubstr("LOGCTL_TIMEOUT: 'soon'"));
+  EXPECT_THAT(parse_error_of({"stat"}), HasSubstr("LOGCTL_TIMEOUT: 'soon'"));
   EXPECT_EQ(global_of({"--timeout", "1s", "stat"}).timeout, milliseconds(1000));
 }
 
@@ -213,61 +218,63 @@ TEST(CommandLine, WaitsAreLongerThanNothingAndShorterThanALifetime) {
   for (const std::string flag : {"--timeout", "--deadline"}) {
     for (const std::string text :
          {"0s", "0ms", "0.0001us", "36501d", "99999999w", "-5s", "", "5"}) {
-      std::string word = flag + "=";
-      word += text;
-      EXPECT_THAT(refusal_of({"append", "app", word}), HasSubstr(flag + ": ")) << text;
+      std::string argument = flag + "=";
+      argument += text;
+      EXPECT_THAT(parse_error_of({"append", "app", argument}), HasSubstr(flag + ": ")) << text;
     }
   }
   EXPECT_EQ(global_of({"--timeout", "36500d", "stat"}).timeout, std::chrono::days(36500));
-  EXPECT_THAT(refusal_of({"--timeout", "0s", "stat"}), HasSubstr("is too short"));
-  EXPECT_THAT(refusal_of({"append", "app", "--linger", "-5ms"}), HasSubstr("--linger: '-5ms'"));
-  EXPECT_THAT(refusal_of({"append", "app", "--linger", "36501d"}), HasSubstr("--linger: "));
+  EXPECT_THAT(parse_error_of({"--timeout", "0s", "stat"}), HasSubstr("is too short"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--linger", "-5ms"}), HasSubstr("--linger: '-5ms'"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--linger", "36501d"}), HasSubstr("--linger: "));
   EXPECT_EQ(append_options({"append", "app", "--linger", "0s"}).linger, milliseconds(0));
 }
 
 TEST(CommandLine, SizesAndCountsHaveBounds) {
   for (const std::string text : {"0", "-1", "7.1MiB", "8MiB", "99999999TiB"}) {
-    EXPECT_THAT(refusal_of({"append", "app", "--batch=" + text}), HasSubstr("--batch: ")) << text;
+    EXPECT_THAT(parse_error_of({"append", "app", "--batch=" + text}), HasSubstr("--batch: "))
+        << text;
   }
   EXPECT_EQ(append_options({"append", "app", "--batch", "7MiB"}).batch_bytes, 7U << 20);
   for (const std::string text : {"-1", "1.5", "99999999999999999999", "x", ""}) {
-    EXPECT_THAT(refusal_of({"tail", "app", "-n", text}), HasSubstr("-n")) << text;
+    EXPECT_THAT(parse_error_of({"tail", "app", "-n", text}), HasSubstr("-n")) << text;
   }
   for (const std::string text : {"-1", "1.5", "99999999999", "x", ""}) {
-    EXPECT_THAT(refusal_of({"streams", "create", "app", "--shards=" + text}), HasSubstr("--shards"))
+    EXPECT_THAT(parse_error_of({"streams", "create", "app", "--shards=" + text}),
+                HasSubstr("--shards"))
         << text;
   }
   for (const std::string text : {"0s", "-1s", "7"}) {
-    EXPECT_THAT(refusal_of({"streams", "create", "app", "--retention=" + text}),
+    EXPECT_THAT(parse_error_of({"streams", "create", "app", "--retention=" + text}),
                 HasSubstr("--retention: "))
         << text;
   }
   for (const std::string text : {"0", "-1", "99999999TiB"}) {
-    EXPECT_THAT(refusal_of({"streams", "create", "app", "--retention-bytes=" + text}),
+    EXPECT_THAT(parse_error_of({"streams", "create", "app", "--retention-bytes=" + text}),
                 HasSubstr("--retention-bytes: "))
         << text;
   }
-  EXPECT_THAT(refusal_of({"bench", "read", "--stream", "s", "--repeat", "0"}),
+  EXPECT_THAT(parse_error_of({"bench", "read", "--stream", "s", "--repeat", "0"}),
               HasSubstr("--repeat goes from 1"));
 }
 
 // 50 bytes would delete nearly everything at once.
 TEST(CommandLine, SmallSizeLimitsNeedAUnit) {
-  for (const std::string verb : {"create", "set"}) {
-    EXPECT_THAT(refusal_of({"streams", verb, "app", "--retention-bytes", "50"}),
+  for (const std::string command : {"create", "set"}) {
+    EXPECT_THAT(parse_error_of({"streams", command, "app", "--retention-bytes", "50"}),
                 HasSubstr("--retention-bytes: '50' has no unit; write 50GiB, or 50B for bytes"));
-    EXPECT_THAT(refusal_of({"streams", verb, "app", "--retention-bytes", "1048575"}),
+    EXPECT_THAT(parse_error_of({"streams", command, "app", "--retention-bytes", "1048575"}),
                 HasSubstr("has no unit"));
   }
 }
 
 TEST(CommandLine, DaysThatDoNotExistAreNoTimes) {
-  EXPECT_THAT(refusal_of({"tail", "app", "--since", "2026-02-30"}),
+  EXPECT_THAT(parse_error_of({"tail", "app", "--since", "2026-02-30"}),
               HasSubstr("--since: '2026-02-30'"));
-  EXPECT_THAT(refusal_of({"tail", "app", "--until", "2026-02-30"}),
+  EXPECT_THAT(parse_error_of({"tail", "app", "--until", "2026-02-30"}),
               HasSubstr("--until: '2026-02-30' does not exist in the calendar"));
-  EXPECT_THAT(refusal_of({"read", "app", "--from", "2025-02-29"}), HasSubstr("--from: '2025-"));
-  EXPECT_THAT(refusal_of({"read", "app", "--to", "2025-02-29"}), HasSubstr("--to: '2025-"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--from", "2025-02-29"}), HasSubstr("--from: '2025-"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--to", "2025-02-29"}), HasSubstr("--to: '2025-"));
 }
 
 TEST(CommandLine, AppendTakesEverything) {
@@ -306,26 +313,26 @@ TEST(CommandLine, AppendDefaultsToLinesOfStandardInput) {
 }
 
 TEST(CommandLine, AppendRefuses) {
-  EXPECT_THAT(refusal_of({"append"}), HasSubstr("STREAM"));
-  EXPECT_THAT(refusal_of({"append", "app", "-l", "loud"}), HasSubstr("not a level"));
-  EXPECT_THAT(refusal_of({"append", "app", "-F", "novalue"}), HasSubstr("name=value"));
-  EXPECT_THAT(refusal_of({"append", "app", "-F", "level=3"}), HasSubstr("reserved"));
-  EXPECT_THAT(refusal_of({"append", "app", "--null", "--json"}), HasSubstr("together"));
-  EXPECT_THAT(refusal_of({"append", "app", "--records", "--json"}), HasSubstr("together"));
-  EXPECT_THAT(refusal_of({"append", "app", "--records", "--syslog"}), HasSubstr("together"));
-  EXPECT_THAT(refusal_of({"append", "app", "--syslog", "--json"}), HasSubstr("together"));
-  EXPECT_THAT(refusal_of({"append", "app", "-l", "8"}), HasSubstr("syslog number from 0 to 7"));
-  EXPECT_THAT(refusal_of({"append", "app", "--raw", "--json"}), HasSubstr("together"));
-  EXPECT_THAT(refusal_of({"append", "app", "--records", "--levels", "pino"}),
+  EXPECT_THAT(parse_error_of({"append"}), HasSubstr("STREAM"));
+  EXPECT_THAT(parse_error_of({"append", "app", "-l", "loud"}), HasSubstr("not a level"));
+  EXPECT_THAT(parse_error_of({"append", "app", "-F", "novalue"}), HasSubstr("name=value"));
+  EXPECT_THAT(parse_error_of({"append", "app", "-F", "level=3"}), HasSubstr("reserved"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--null", "--json"}), HasSubstr("together"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--records", "--json"}), HasSubstr("together"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--records", "--syslog"}), HasSubstr("together"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--syslog", "--json"}), HasSubstr("together"));
+  EXPECT_THAT(parse_error_of({"append", "app", "-l", "8"}), HasSubstr("syslog number from 0 to 7"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--raw", "--json"}), HasSubstr("together"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--records", "--levels", "pino"}),
               HasSubstr("together"));
-  EXPECT_THAT(refusal_of({"append", "app", "--levels", "loud"}),
+  EXPECT_THAT(parse_error_of({"append", "app", "--levels", "loud"}),
               HasSubstr("use pino, python, syslog or otel"));
   EXPECT_EQ(append_options({"append", "app", "--levels", "bunyan"}).input.scale,
             records::LevelScale::kPino);
   EXPECT_EQ(append_options({"append", "app", "-l", "3"}).input.level, Level::kError);
-  EXPECT_THAT(refusal_of({"append", "app", "--batch", "big"}), HasSubstr("not a size"));
-  EXPECT_THAT(refusal_of({"append", "app", "-o", "xml"}), HasSubstr("json"));
-  EXPECT_THAT(refusal_of({"append", "app", "-z", "rar"}), HasSubstr("rar"));
+  EXPECT_THAT(parse_error_of({"append", "app", "--batch", "big"}), HasSubstr("not a size"));
+  EXPECT_THAT(parse_error_of({"append", "app", "-o", "xml"}), HasSubstr("json"));
+  EXPECT_THAT(parse_error_of({"append", "app", "-z", "rar"}), HasSubstr("rar"));
 }
 
 TEST(CommandLine, TailBeginsWithTheLastTen) {
@@ -383,28 +390,29 @@ TEST(CommandLine, ReadTakesOffsetsOfOneShard) {
   const auto times = read_options({"read", "app", "--from", "1h", "--to", "5m", "--by", "append"});
   EXPECT_EQ(times.start.time, kNow - 3'600'000'000);
   EXPECT_EQ(times.until, kNow - 300'000'000);
-  EXPECT_THAT(refusal_of({"read", "app", "--from", "10"}), HasSubstr("STREAM/SHARD"));
-  EXPECT_THAT(refusal_of({"read", "app", "--from", "1h", "--since", "2h"}),
+  EXPECT_THAT(parse_error_of({"read", "app", "--from", "10"}), HasSubstr("STREAM/SHARD"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--from", "1h", "--since", "2h"}),
               HasSubstr("use only one"));
-  EXPECT_THAT(refusal_of({"read", "app", "--to", "1h", "--until", "2h"}),
+  EXPECT_THAT(parse_error_of({"read", "app", "--to", "1h", "--until", "2h"}),
               HasSubstr("use only one"));
   EXPECT_EQ(read_options({"read", "app/3", "--to", "9", "--until", "2h"}).to_offset, 9U);
-  EXPECT_THAT(refusal_of({"read", "app", "--to", "10"}), HasSubstr("STREAM/SHARD"));
-  EXPECT_THAT(refusal_of({"read", "app/0", "web"}), HasSubstr("one can be read"));
-  EXPECT_THAT(refusal_of({"read", "host=web1"}), HasSubstr("name a stream"));
-  EXPECT_THAT(refusal_of({"tail", "app", "-n", "many"}), HasSubstr("-n"));
-  EXPECT_THAT(refusal_of({"tail", "app", "-p", "loud"}), HasSubstr("loud"));
-  EXPECT_THAT(refusal_of({"tail", "app", "-o", "yaml"}), HasSubstr("output format"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--to", "10"}), HasSubstr("STREAM/SHARD"));
+  EXPECT_THAT(parse_error_of({"read", "app/0", "web"}), HasSubstr("one can be read"));
+  EXPECT_THAT(parse_error_of({"read", "host=web1"}), HasSubstr("name a stream"));
+  EXPECT_THAT(parse_error_of({"tail", "app", "-n", "many"}), HasSubstr("-n"));
+  EXPECT_THAT(parse_error_of({"tail", "app", "-p", "loud"}), HasSubstr("loud"));
+  EXPECT_THAT(parse_error_of({"tail", "app", "-o", "yaml"}), HasSubstr("output format"));
 }
 
 // Some records may be stamped later than now, by a clock that was ahead.
 TEST(CommandLine, UntilNowIsTheEndAndNoComparisonOfTimes) {
   for (const std::string flag : {"--until", "--to"}) {
-    for (const std::string verb : {"read", "tail"}) {
-      if (verb == "tail" && flag == "--to") continue;
-      EXPECT_EQ(read_options({verb, "app", flag, "now"}).until, std::nullopt);
-      EXPECT_EQ(read_options({verb, "app", flag, "2100-01-01"}).until, std::nullopt);
-      EXPECT_EQ(read_options({verb, "app", flag, "1s", "--by", "append"}).until, kNow - 1'000'000);
+    for (const std::string command : {"read", "tail"}) {
+      if (command == "tail" && flag == "--to") continue;
+      EXPECT_EQ(read_options({command, "app", flag, "now"}).until, std::nullopt);
+      EXPECT_EQ(read_options({command, "app", flag, "2100-01-01"}).until, std::nullopt);
+      EXPECT_EQ(read_options({command, "app", flag, "1s", "--by", "append"}).until,
+                kNow - 1'000'000);
     }
   }
   EXPECT_FALSE(read_options({"tail", "-f", "app", "-U", "now"}).follow);
@@ -416,34 +424,35 @@ TEST(CommandLine, UntilNowIsTheEndAndNoComparisonOfTimes) {
 TEST(CommandLine, SinceAndUntilTakeTimesOnly) {
   for (const std::string stream : {"app", "app/0"}) {
     for (const std::string flag : {"--since", "--until"}) {
-      EXPECT_THAT(refusal_of({"read", stream, flag, "3"}), HasSubstr(flag + ": '3' is not a time"));
+      EXPECT_THAT(parse_error_of({"read", stream, flag, "3"}),
+                  HasSubstr(flag + ": '3' is not a time"));
     }
   }
-  EXPECT_THAT(refusal_of({"read", "app", "--from", "3"}), HasSubstr("--from: an offset needs"));
-  EXPECT_THAT(refusal_of({"read", "app", "--to", "3"}), HasSubstr("--to: an offset needs"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--from", "3"}), HasSubstr("--from: an offset needs"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--to", "3"}), HasSubstr("--to: an offset needs"));
 }
 
 TEST(CommandLine, AFormatHasKnownLettersOnly) {
   for (const std::string text : {"%x", "%s %", "%%%d", "\\n%q"}) {
-    EXPECT_THAT(refusal_of({"read", "app", "--format", text}),
+    EXPECT_THAT(parse_error_of({"read", "app", "--format", text}),
                 HasSubstr("is unknown; use %t stream"))
         << text;
   }
-  EXPECT_THAT(refusal_of({"read", "app", "--format", "a%xb"}), HasSubstr("--format: '%x'"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--format", "a%xb"}), HasSubstr("--format: '%x'"));
   for (const std::string text : {"%t%p%o%T%k%s%l%h%n%%", "", "\\%x", "\\"}) {
     EXPECT_EQ(read_options({"read", "app", "--format", text}).print.record_template, text);
   }
 }
 
 TEST(CommandLine, AReadThatIsToFollowIsATail) {
-  EXPECT_THAT(refusal_of({"read", "-f", "app"}), HasSubstr("use 'logctl tail -f'"));
-  EXPECT_THAT(refusal_of({"read", "app", "--follow"}), HasSubstr("use 'logctl tail -f'"));
-  EXPECT_THAT(refusal_of({"stat", "-f"}), Not(HasSubstr("tail")));
+  EXPECT_THAT(parse_error_of({"read", "-f", "app"}), HasSubstr("use 'logctl tail -f'"));
+  EXPECT_THAT(parse_error_of({"read", "app", "--follow"}), HasSubstr("use 'logctl tail -f'"));
+  EXPECT_THAT(parse_error_of({"stat", "-f"}), Not(HasSubstr("tail")));
 }
 
 TEST(CommandLine, StreamsRejectsMissingSubcommandAndUnknownFormat) {
-  EXPECT_THAT(refusal_of({"streams"}), HasSubstr("streams --help"));
-  EXPECT_THAT(refusal_of({"streams", "ls", "-o", "yaml"}), HasSubstr("table or json"));
+  EXPECT_THAT(parse_error_of({"streams"}), HasSubstr("streams --help"));
+  EXPECT_THAT(parse_error_of({"streams", "ls", "-o", "yaml"}), HasSubstr("table or json"));
 }
 
 TEST(CommandLine, BenchesTakeLists) {
@@ -456,26 +465,26 @@ TEST(CommandLine, BenchesTakeLists) {
   EXPECT_EQ(append.matrix.duration, milliseconds(1000));
   EXPECT_EQ(append.matrix.repeat, 3U);
   EXPECT_EQ(append.matrix.rate, 1000.0);
-  EXPECT_FALSE(append.limit);
+  EXPECT_FALSE(append.baseline);
   EXPECT_TRUE(append.verify);
-  const auto limit = bench_limit_options(
+  const auto limit = bench_baseline_options(
       {"bench", "limit", "-d", "/x", "--replicas", "3", "--files", "8", "--fresh"});
   EXPECT_EQ(limit.directory, "/x");
   EXPECT_EQ(limit.replicas, 3U);
   EXPECT_THAT(limit.matrix.groups, ElementsAre(8));
   EXPECT_TRUE(limit.fresh);
   EXPECT_EQ(bench_read_options({"bench", "read", "--stream", "s"}).stream, "s");
-  EXPECT_THAT(refusal_of({"bench", "append", "--size", "1,,2"}), HasSubstr("not a size"));
-  EXPECT_THAT(refusal_of({"bench", "append", "--in-flight", "0"}), HasSubstr("out of range"));
-  EXPECT_THAT(refusal_of({"bench", "append", "--stream", "s", "--groups", "8"}),
+  EXPECT_THAT(parse_error_of({"bench", "append", "--size", "1,,2"}), HasSubstr("not a size"));
+  EXPECT_THAT(parse_error_of({"bench", "append", "--in-flight", "0"}), HasSubstr("out of range"));
+  EXPECT_THAT(parse_error_of({"bench", "append", "--stream", "s", "--groups", "8"}),
               HasSubstr("--groups"));
-  EXPECT_THAT(refusal_of({"bench", "read"}), HasSubstr("--stream"));
+  EXPECT_THAT(parse_error_of({"bench", "read"}), HasSubstr("--stream"));
 }
 
 TEST(CommandLine, MembersAreOfJsonObjects) {
   for (const std::string flag :
        {"--key-field", "--level-field", "--time-field", "--message-field"}) {
-    EXPECT_EQ(refusal_of({"append", "app", flag, "m"}), flag + " needs --json");
+    EXPECT_EQ(parse_error_of({"append", "app", flag, "m"}), flag + " needs --json");
   }
   const auto input = append_options({"append", "app", "--json", "--key-field", "k", "--level-field",
                                      "l", "--message-field", "m"})
@@ -487,28 +496,28 @@ TEST(CommandLine, MembersAreOfJsonObjects) {
 }
 
 TEST(CommandLine, OneBatchIsNotCopied) {
-  EXPECT_THAT(refusal_of({"append", "app/0", "--expect-offset", "0", "--tee"}),
+  EXPECT_THAT(parse_error_of({"append", "app/0", "--expect-offset", "0", "--tee"}),
               HasSubstr("cannot be used together"));
 }
 
 TEST(CommandLine, WrongWordsNameTheNearestRightOne) {
-  EXPECT_THAT(refusal_of({"tial", "app"}), HasSubstr("did you mean 'tail'?"));
-  EXPECT_THAT(refusal_of({"streams", "craete", "app"}), HasSubstr("did you mean 'create'?"));
-  EXPECT_THAT(refusal_of({"tail", "app", "--folow"}), HasSubstr("did you mean '--follow'?"));
-  EXPECT_THAT(refusal_of({"tail", "app", "--endpoint=x"}),
+  EXPECT_THAT(parse_error_of({"tial", "app"}), HasSubstr("did you mean 'tail'?"));
+  EXPECT_THAT(parse_error_of({"streams", "craete", "app"}), HasSubstr("did you mean 'create'?"));
+  EXPECT_THAT(parse_error_of({"tail", "app", "--folow"}), HasSubstr("did you mean '--follow'?"));
+  EXPECT_THAT(parse_error_of({"tail", "app", "--endpoint=x"}),
               HasSubstr("did you mean '--endpoints'?"));
-  EXPECT_THAT(refusal_of({"streams", "list"}), HasSubstr("did you mean 'ls'?"));
-  EXPECT_THAT(refusal_of({"query", "{app=\"x\"}"}), HasSubstr("did you mean 'read'?"));
-  EXPECT_THAT(refusal_of({"streams", "rm", "app"}), HasSubstr("did you mean 'delete'?"));
-  EXPECT_THAT(refusal_of({"context", "delete", "app"}), HasSubstr("did you mean 'rm'?"));
-  EXPECT_THAT(refusal_of({"xyzzy"}), Not(HasSubstr("did you mean")));
-  EXPECT_THAT(refusal_of({"streams", "create", "-x"}), HasSubstr("no flag '-x' here"));
-  EXPECT_THAT(refusal_of({"-v"}), HasSubstr("no flag '-v' here"));
-  EXPECT_THAT(refusal_of({"read", "app", "-started"}),
+  EXPECT_THAT(parse_error_of({"streams", "list"}), HasSubstr("did you mean 'ls'?"));
+  EXPECT_THAT(parse_error_of({"query", "{app=\"x\"}"}), HasSubstr("did you mean 'read'?"));
+  EXPECT_THAT(parse_error_of({"streams", "rm", "app"}), HasSubstr("did you mean 'delete'?"));
+  EXPECT_THAT(parse_error_of({"context", "delete", "app"}), HasSubstr("did you mean 'rm'?"));
+  EXPECT_THAT(parse_error_of({"xyzzy"}), Not(HasSubstr("did you mean")));
+  EXPECT_THAT(parse_error_of({"streams", "create", "-x"}), HasSubstr("no flag '-x' here"));
+  EXPECT_THAT(parse_error_of({"-v"}), HasSubstr("no flag '-v' here"));
+  EXPECT_THAT(parse_error_of({"read", "app", "-started"}),
               HasSubstr("no flag '-s' here; a query is written --query '-started'"));
   // What stands behind a flag that takes a value is none.
-  EXPECT_THAT(refusal_of({"append", "-l", "-x"}), Not(HasSubstr("no flag")));
-  EXPECT_THAT(refusal_of({}), HasSubstr("logctl --help"));
+  EXPECT_THAT(parse_error_of({"append", "-l", "-x"}), Not(HasSubstr("no flag")));
+  EXPECT_THAT(parse_error_of({}), HasSubstr("logctl --help"));
 }
 
 TEST(NearestWord, CountsEdits) {
@@ -521,46 +530,46 @@ TEST(NearestWord, CountsEdits) {
 
 // Every verb has help, and help ends with how to use it.
 TEST(CommandLine, EveryVerbHasHelp) {
-  const std::vector<std::vector<std::string>> verbs = {{},
-                                                       {"append"},
-                                                       {"read"},
-                                                       {"tail"},
-                                                       {"streams"},
-                                                       {"streams", "create"},
-                                                       {"streams", "trim"},
-                                                       {"streams", "delete"},
-                                                       {"stat"},
-                                                       {"verify"},
-                                                       {"bench"},
-                                                       {"bench", "append"},
-                                                       {"bench", "limit"},
-                                                       {"bench", "read"},
-                                                       {"node", "log-level"},
-                                                       {"context"},
-                                                       {"completion"},
-                                                       {"version"}};
-  for (std::vector<std::string> words : verbs) {
-    words.emplace_back("--help");
-    const auto parsed = parse_command_line(words, kNow);
+  const std::vector<std::vector<std::string>> commands = {{},
+                                                          {"append"},
+                                                          {"read"},
+                                                          {"tail"},
+                                                          {"streams"},
+                                                          {"streams", "create"},
+                                                          {"streams", "trim"},
+                                                          {"streams", "delete"},
+                                                          {"stat"},
+                                                          {"verify"},
+                                                          {"bench"},
+                                                          {"bench", "append"},
+                                                          {"bench", "limit"},
+                                                          {"bench", "read"},
+                                                          {"node", "log-level"},
+                                                          {"context"},
+                                                          {"completion"},
+                                                          {"version"}};
+  for (std::vector<std::string> arguments : commands) {
+    arguments.emplace_back("--help");
+    const auto parsed = parse_command_line(arguments, kNow);
     ASSERT_TRUE(parsed);
     ASSERT_TRUE(std::holds_alternative<HelpText>(*parsed));
     const std::string& text = std::get<HelpText>(*parsed).text;
     EXPECT_THAT(text, HasSubstr("Usage: "));
-    EXPECT_THAT(text, HasSubstr("logctl ")) << words.front();
+    EXPECT_THAT(text, HasSubstr("logctl ")) << arguments.front();
   }
 }
 
 TEST(CommandLine, HelpMayStandInFront) {
-  const auto text = [](const std::vector<std::string>& words) {
-    const auto parsed = parse_command_line(words, kNow);
+  const auto text = [](const std::vector<std::string>& arguments) {
+    const auto parsed = parse_command_line(arguments, kNow);
     return parsed && std::holds_alternative<HelpText>(*parsed) ? std::get<HelpText>(*parsed).text
                                                                : std::string();
   };
   EXPECT_EQ(text({"help"}), text({"--help"}));
   EXPECT_EQ(text({"help", "streams", "create"}), text({"streams", "create", "--help"}));
   EXPECT_THAT(text({"help"}), HasSubstr("append"));
-  EXPECT_THAT(refusal_of({"help", "appnd"}), HasSubstr("did you mean 'append'?"));
-  EXPECT_THAT(refusal_of({"streams", "creat", "--help"}), HasSubstr("did you mean 'create'?"));
+  EXPECT_THAT(parse_error_of({"help", "appnd"}), HasSubstr("did you mean 'append'?"));
+  EXPECT_THAT(parse_error_of({"streams", "creat", "--help"}), HasSubstr("did you mean 'create'?"));
   EXPECT_EQ(text({"help", "append", "app"}), text({"append", "--help"}));
 }
 
@@ -587,19 +596,19 @@ TEST(Completion, OffersNamesWhereOneMayStand) {
 }
 
 TEST(Completion, OffersTheValuesOfAFlag) {
-  EXPECT_THAT(complete_words({"tail", "-o", "js"}), ElementsAre("json", "json-pretty"));
-  EXPECT_THAT(complete_words({"append", "app", "-o", ""}), ElementsAre("json"));
-  EXPECT_THAT(complete_words({"streams", "ls", "--output", ""}), ElementsAre("table", "json"));
-  EXPECT_THAT(complete_words({"read", "-p", "w"}), ElementsAre("warn"));
-  EXPECT_THAT(complete_words({"append", "app", "-l", "e"}), ElementsAre("error"));
-  EXPECT_THAT(complete_words({"append", "app", "--compress", "z"}), ElementsAre("zstd"));
-  EXPECT_THAT(complete_words({"append", "app", "-z", "l"}), ElementsAre("lz4"));
-  EXPECT_THAT(complete_words({"bench", "append", "-z", "g"}), ElementsAre("gzip"));
-  EXPECT_THAT(complete_words({"tail", "--color", "a"}), ElementsAre("auto", "always"));
-  EXPECT_THAT(complete_words({"node", "log-level", ""}), Contains("warn"));
-  EXPECT_THAT(complete_words({"completion", ""}), ElementsAre("bash", "zsh", "fish"));
-  EXPECT_THAT(complete_words({"tail", "-n", ""}), ElementsAre());
-  EXPECT_THAT(complete_words({"streams", "--timeout", ""}), ElementsAre());
+  EXPECT_THAT(complete_arguments({"tail", "-o", "js"}), ElementsAre("json", "json-pretty"));
+  EXPECT_THAT(complete_arguments({"append", "app", "-o", ""}), ElementsAre("json"));
+  EXPECT_THAT(complete_arguments({"streams", "ls", "--output", ""}), ElementsAre("table", "json"));
+  EXPECT_THAT(complete_arguments({"read", "-p", "w"}), ElementsAre("warn"));
+  EXPECT_THAT(complete_arguments({"append", "app", "-l", "e"}), ElementsAre("error"));
+  EXPECT_THAT(complete_arguments({"append", "app", "--compress", "z"}), ElementsAre("zstd"));
+  EXPECT_THAT(complete_arguments({"append", "app", "-z", "l"}), ElementsAre("lz4"));
+  EXPECT_THAT(complete_arguments({"bench", "append", "-z", "g"}), ElementsAre("gzip"));
+  EXPECT_THAT(complete_arguments({"tail", "--color", "a"}), ElementsAre("auto", "always"));
+  EXPECT_THAT(complete_arguments({"node", "log-level", ""}), Contains("warn"));
+  EXPECT_THAT(complete_arguments({"completion", ""}), ElementsAre("bash", "zsh", "fish"));
+  EXPECT_THAT(complete_arguments({"tail", "-n", ""}), ElementsAre());
+  EXPECT_THAT(complete_arguments({"streams", "--timeout", ""}), ElementsAre());
 }
 
 // What a shell is offered must be taken.
@@ -615,25 +624,25 @@ TEST(Completion, EveryValueItOffersIsAccepted) {
       {"streams", "ls", "-o"},
       {"bench", "append", "-z"},
       {"stat", "--color"}};
-  for (std::vector<std::string> words : commands) {
-    words.emplace_back();
-    const auto offered = complete_words(words);
-    EXPECT_FALSE(offered.empty()) << words[words.size() - 2];
+  for (std::vector<std::string> arguments : commands) {
+    arguments.emplace_back();
+    const auto offered = complete_arguments(arguments);
+    EXPECT_FALSE(offered.empty()) << arguments[arguments.size() - 2];
     for (const std::string& value : offered) {
-      words.back() = value;
-      EXPECT_TRUE(parse_command_line(words, kNow)) << value;
+      arguments.back() = value;
+      EXPECT_TRUE(parse_command_line(arguments, kNow)) << value;
     }
   }
 }
 
 TEST(Completion, OffersVerbsOrFlags) {
-  EXPECT_THAT(complete_words({""}), IsSupersetOf({"append", "tail", "streams", "bench"}));
-  EXPECT_THAT(complete_words({"st"}), IsSupersetOf({"streams", "stat"}));
-  EXPECT_THAT(complete_words({"streams", ""}), IsSupersetOf({"create", "ls", "delete"}));
-  EXPECT_THAT(complete_words({"tail", "--fo"}), IsSupersetOf({"--follow", "--format"}));
-  EXPECT_THAT(complete_words({"tail", "--end"}), Contains("--endpoints"));
-  EXPECT_THAT(complete_words({"-e", "a:1", "-q", "streams", "cr"}), ElementsAre("create"));
-  EXPECT_THAT(complete_words({"tail", ""}), ElementsAre());
+  EXPECT_THAT(complete_arguments({""}), IsSupersetOf({"append", "tail", "streams", "bench"}));
+  EXPECT_THAT(complete_arguments({"st"}), IsSupersetOf({"streams", "stat"}));
+  EXPECT_THAT(complete_arguments({"streams", ""}), IsSupersetOf({"create", "ls", "delete"}));
+  EXPECT_THAT(complete_arguments({"tail", "--fo"}), IsSupersetOf({"--follow", "--format"}));
+  EXPECT_THAT(complete_arguments({"tail", "--end"}), Contains("--endpoints"));
+  EXPECT_THAT(complete_arguments({"-e", "a:1", "-q", "streams", "cr"}), ElementsAre("create"));
+  EXPECT_THAT(complete_arguments({"tail", ""}), ElementsAre());
 }
 
 }  // namespace

@@ -149,18 +149,18 @@ Result<void> FakeClient::append(std::string_view stream, Record record, AppendCa
   std::optional<Error> error = outcome ? outcome(appends_++) : std::nullopt;
   Result<AppendAck> answer = error ? Result<AppendAck>(std::unexpected(*std::move(error)))
                                    : store(found->second, std::move(record), 0);
-  answers_.emplace_back([done = std::move(done), answer = std::move(answer)] { done(answer); });
-  if (!answers_at_flush) answer_all();
+  replies_.emplace_back([done = std::move(done), answer = std::move(answer)] { done(answer); });
+  if (!replies_at_flush) reply_to_all();
   return {};
 }
 
-void FakeClient::answer_all() {
-  for (const auto& answer : std::exchange(answers_, {})) answer();
+void FakeClient::reply_to_all() {
+  for (const auto& answer : std::exchange(replies_, {})) answer();
 }
 
 void FakeClient::flush() {
   calls.emplace_back("flush");
-  answer_all();
+  reply_to_all();
 }
 
 Result<void> FakeClient::append_view(std::string_view stream, const BorrowedRecord& record,

@@ -40,7 +40,7 @@ class FakeClient final : public Client {
   // What the outcome of the n-th append (from 0) is instead of an ack.
   std::function<std::optional<Error>(std::uint64_t append)> outcome;
   // append() is answered at the next flush(), not before it returns.
-  bool answers_at_flush = false;
+  bool replies_at_flush = false;
   // What append() itself says instead of queueing, and append_expecting() instead of an ack.
   std::function<std::optional<Error>(const Record&)> refusal;
   // What a tail reports before its records, or after which it idles for ever.
@@ -68,7 +68,7 @@ class FakeClient final : public Client {
   Result<AppendAck> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                      std::vector<Record> records) override;
   void flush() override;
-  bool flush_for(std::chrono::milliseconds /*patience*/) override {
+  bool flush_for(std::chrono::milliseconds /*timeout*/) override {
     flush();
     return true;
   }
@@ -120,7 +120,7 @@ class FakeClient final : public Client {
 
  private:
   AppendAck store(Stream& stream, Record record, std::uint32_t shard);
-  void answer_all();
+  void reply_to_all();
 
   struct Told {
     AppendListener* listener = nullptr;
@@ -129,7 +129,7 @@ class FakeClient final : public Client {
   };
   void tell(Told next);
   std::deque<Told> told_;
-  std::deque<std::function<void()>> answers_;
+  std::deque<std::function<void()>> replies_;
   bool telling_ = false;
   std::uint64_t appends_ = 0;
   TimeUs now_ = 1'700'000'000'000'000;

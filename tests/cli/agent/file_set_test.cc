@@ -95,10 +95,10 @@ TEST(LineCutter, ReadsTextFilesOfWindows) {
 TEST(LineCutter, ReturnsLongLinesInPieces) {
   LineCutter cutter(5, {});
   cutter.add(std::string(LineCutter::kLineBytesMax + 10, 'x'));
-  const auto piece = cutter.next();
-  ASSERT_TRUE(piece);
-  EXPECT_TRUE(piece->continues);
-  EXPECT_EQ(piece->next, 5U);
+  const auto chunk = cutter.next();
+  ASSERT_TRUE(chunk);
+  EXPECT_TRUE(chunk->continues);
+  EXPECT_EQ(chunk->next, 5U);
   cutter.add("\n");
   const auto last = cutter.next();
   EXPECT_EQ(last->text.size(), 10U);
@@ -156,13 +156,13 @@ class FollowTest : public testing::Test {
  protected:
   FollowTest() {
     std::string pattern = testing::TempDir() + "lignum-follow-XXXXXX";
-    folder_ = ::mkdtemp(pattern.data());
-    log_ = folder_ + "/app.log";
+    directory_ = ::mkdtemp(pattern.data());
+    log_ = directory_ + "/app.log";
     start();
   }
   ~FollowTest() override {
     std::error_code ignored;
-    fs::remove_all(folder_, ignored);
+    fs::remove_all(directory_, ignored);
   }
 
   // Begins a run, after `state` of the run before.
@@ -175,7 +175,7 @@ class FollowTest : public testing::Test {
   }
   // Ends the run. Everything read is in the log.
   void stop() {
-    state_ = {.files = files_->marks(positions()), .unsure = {}, .looked_ns = now()};
+    state_ = {.files = files_->tracked_files(positions()), .unsure = {}, .looked_ns = now()};
     positions_.clear();
     files_.reset();
   }
@@ -212,7 +212,7 @@ class FollowTest : public testing::Test {
 
   // Waits until the clock of the file system has advanced.
   void tick() const {
-    const std::string path = folder_ + "/.tick";
+    const std::string path = directory_ + "/.tick";
     write(path, "x");
     const auto before = fs::last_write_time(path);
     while (fs::last_write_time(path) == before) write(path, "x");
@@ -228,8 +228,8 @@ class FollowTest : public testing::Test {
       for (const FollowedRecord& record : records) {
         positions_[record.file] = record.position;
         const auto field = std::ranges::find(record.record.fields, kPositionField, &Field::name);
-        const auto place = parse_file_position(field->value);
-        sent_[std::string(place->first)] = place->second;
+        const auto location = parse_file_position(field->value);
+        sent_[std::string(location->first)] = location->second;
         values.emplace_back(reinterpret_cast<const char*>(record.record.value.data()),
                             record.record.value.size());
       }
@@ -250,7 +250,7 @@ class FollowTest : public testing::Test {
     return values;
   }
 
-  std::string folder_;
+  std::string directory_;
   std::string log_;
   FollowState state_;
   std::optional<FileSet> files_;
@@ -420,11 +420,11 @@ TEST_F(FollowTest, AnotherServiceMayWriteTheSameLines) {
   for (const char* name : {"/app.1.log", "/app-8001.log"}) {
     fs::remove(log_);
     passed_ = {};
-    start({.patterns = {folder_ + "/*.log"}});
+    start({.patterns = {directory_ + "/*.log"}});
     write("no config\n");
     static_cast<void>(read());
     tick();
-    write(folder_ + name, "no config\n");
+    write(directory_ + name, "no config\n");
     EXPECT_THAT(read(), IsEmpty());
     EXPECT_TRUE(files_->is_undecided());
     passed_ += std::chrono::seconds(3);
@@ -434,14 +434,14 @@ TEST_F(FollowTest, AnotherServiceMayWriteTheSameLines) {
 }
 
 TEST_F(FollowTest, AServiceThatBeganWhileItWasStoppedMayWriteTheSameLines) {
-  start({.patterns = {folder_ + "/*.log"}});
+  start({.patterns = {directory_ + "/*.log"}});
   write("begin\n");
   EXPECT_THAT(read(), ElementsAre("begin"));
   stop();
   tick();
-  write(folder_ + "/app-8001.log", "begin\nother\n");
+  write(directory_ + "/app-8001.log", "begin\nother\n");
   write("more\n");
-  start({.patterns = {folder_ + "/*.log"}});
+  start({.patterns = {directory_ + "/*.log"}});
   // Nothing tells that app.log was not truncated.
   EXPECT_THAT(read(), UnorderedElementsAre("begin", "other", "begin", "more"));
 }
@@ -585,10 +585,10 @@ TEST_F(FollowTest, ALongerCopyInThePlaceOfAFileIsContinued) {
   std::string expected = "a";
   for (const bool stops : {false, true, false}) {
     if (stops) stop();
-    fs::copy_file(log_, folder_ + "/.new");
-    write(folder_ + "/.new", expected + "\n");
+    fs::copy_file(log_, directory_ + "/.new");
+    write(directory_ + "/.new", expected + "\n");
     tick();
-    fs::rename(folder_ + "/.new", log_);
+    fs::rename(directory_ + "/.new", log_);
     if (stops) start();
     EXPECT_THAT(read(), ElementsAre(expected)) << stops;
     expected += "a";
@@ -597,44 +597,45 @@ TEST_F(FollowTest, ALongerCopyInThePlaceOfAFileIsContinued) {
 
 TEST_F(FollowTest, FilesWithEqualContentAreAllRead) {
   for (const char* name : {"/1.log", "/2.log", "/3.log", "/3.log.1"})
-    write(folder_ + name, "same\n");
-  start({.patterns = {folder_ + "/*"}});
+    write(directory_ + name, "same\n");
+  start({.patterns = {directory_ + "/*"}});
   EXPECT_THAT(read(), ElementsAre("same", "same", "same", "same"));
   stop();
-  start({.patterns = {folder_ + "/*"}});
+  start({.patterns = {directory_ + "/*"}});
   EXPECT_THAT(read(), IsEmpty());
 }
 
 TEST_F(FollowTest, PatternsFindFoldersAndLeaveFilesOut) {
   for (const char* name : {"/a.log", "/x/b.log", "/x/y/c.log", "/x/.hidden/d.log", "/x/[z]/e.log",
                            "/x/skip.log", "/old/f.log", "/x/g.txt"}) {
-    fs::create_directories(fs::path(folder_ + name).parent_path());
-    write(folder_ + name, name + std::string("\n"));
+    fs::create_directories(fs::path(directory_ + name).parent_path());
+    write(directory_ + name, name + std::string("\n"));
   }
-  start({.patterns = {folder_ + "/**/*.{log,err}"}, .excluded = {"skip*", folder_ + "/old/*"}});
+  start(
+      {.patterns = {directory_ + "/**/*.{log,err}"}, .excluded = {"skip*", directory_ + "/old/*"}});
   EXPECT_THAT(read(), UnorderedElementsAre("/a.log", "/x/b.log", "/x/y/c.log", "/x/[z]/e.log"));
-  start({.patterns = {folder_ + "/x/**"}});
+  start({.patterns = {directory_ + "/x/**"}});
   EXPECT_THAT(read(), UnorderedElementsAre("/x/b.log", "/x/y/c.log", "/x/[z]/e.log", "/x/skip.log",
                                            "/x/g.txt"));
 }
 
 TEST_F(FollowTest, WhatIsNotReadIsNamed) {
-  write(folder_ + "/old.log.gz", "x");
-  write(folder_ + "/windows.log", std::string_view("\xFF\xFEx\0\n\0", 6));
-  start({.patterns = {folder_ + "/*.gz", folder_ + "/windows.log", folder_}});
+  write(directory_ + "/old.log.gz", "x");
+  write(directory_ + "/windows.log", std::string_view("\xFF\xFEx\0\n\0", 6));
+  start({.patterns = {directory_ + "/*.gz", directory_ + "/windows.log", directory_}});
   EXPECT_THAT(read(), IsEmpty());
   EXPECT_THAT(told_, UnorderedElementsAre(HasSubstr("is compressed"), HasSubstr("is UTF-16"),
                                           HasSubstr("is a folder")));
 }
 
 TEST_F(FollowTest, BinaryFilesAreNamedAndNotRead) {
-  write(folder_ + "/a.log", std::string_view("LPKSHHRH\0\0\0\0\n", 13));
-  write(folder_ + "/b.log", "\x1F\x8B\x08\n");
-  write(folder_ + "/c.log", "text\n");
-  start({.patterns = {folder_ + "/*.log"}, .once = true});
+  write(directory_ + "/a.log", std::string_view("LPKSHHRH\0\0\0\0\n", 13));
+  write(directory_ + "/b.log", "\x1F\x8B\x08\n");
+  write(directory_ + "/c.log", "text\n");
+  start({.patterns = {directory_ + "/*.log"}, .once = true});
   EXPECT_THAT(read(), ElementsAre("text"));
   EXPECT_THAT(told_, UnorderedElementsAre(
-                         HasSubstr("read its folder with: --journal-directory '" + folder_),
+                         HasSubstr("read its folder with: --journal-directory '" + directory_),
                          HasSubstr("b.log' is compressed")));
   EXPECT_TRUE(files_->has_unread());
 }
@@ -704,8 +705,8 @@ TEST_F(FollowTest, ReservedRoomIsNotReadBeforeItIsFilled) {
 
 TEST_F(FollowTest, MoreFilesThanDescriptorsAreReadInTurn) {
   constexpr int kFiles = 40;
-  const FileSet::Options few{.patterns = {folder_ + "/*.log"}, .open_max = 7};
-  const auto path = [&](int i) { return fmt::format("{}/{}.log", folder_, i); };
+  const FileSet::Options few{.patterns = {directory_ + "/*.log"}, .open_max = 7};
+  const auto path = [&](int i) { return fmt::format("{}/{}.log", directory_, i); };
   start(few);
   std::vector<std::string> expected;
   for (int round = 0; round < 4; ++round) {
@@ -734,12 +735,12 @@ TEST_F(FollowTest, ThousandsOfFilesAreFoundAtOnce) {
   constexpr int kFiles = 4000;
   std::size_t found = 0;
   const auto begin = FollowedFile::Clock::now();
-  for (int i = 0; i < kFiles; ++i) write(fmt::format("{}/{}.log", folder_, i), "line\n");
-  start({.patterns = {folder_ + "/*.log"}, .open_max = 500});
+  for (int i = 0; i < kFiles; ++i) write(fmt::format("{}/{}.log", directory_, i), "line\n");
+  start({.patterns = {directory_ + "/*.log"}, .open_max = 500});
   found = read().size();
   EXPECT_EQ(found, kFiles);
   stop();
-  start({.patterns = {folder_ + "/*.log"}, .open_max = 500});
+  start({.patterns = {directory_ + "/*.log"}, .open_max = 500});
   EXPECT_THAT(read(), IsEmpty());
   EXPECT_LT(FollowedFile::Clock::now() - begin, std::chrono::seconds(20));
 }
@@ -766,7 +767,7 @@ TEST_F(FollowTest, RotationsLeaveNoDescriptorsAndNoMarks) {
   EXPECT_THAT(read(), IsEmpty());
   EXPECT_EQ(descriptors(), before);
   // Those that still exist.
-  EXPECT_LE(files_->marks(positions()).size(), 8U);
+  EXPECT_LE(files_->tracked_files(positions()).size(), 8U);
 }
 
 TEST(SentRecords, AreFoundBehindAPlace) {

@@ -44,13 +44,13 @@ class FollowLines : public testing::Test {
  protected:
   FollowLines() {
     std::string pattern = testing::TempDir() + "lignum-lines-XXXXXX";
-    folder_ = ::mkdtemp(pattern.data());
-    path_ = folder_ + "/app.log";
+    directory_ = ::mkdtemp(pattern.data());
+    path_ = directory_ + "/app.log";
     write("");
   }
   ~FollowLines() override {
     std::error_code ignored;
-    fs::remove_all(folder_, ignored);
+    fs::remove_all(directory_, ignored);
   }
 
   void write(std::string_view text) const {
@@ -58,7 +58,7 @@ class FollowLines : public testing::Test {
   }
   // Begins to read the file, at the position behind the last record.
   void start() {
-    file_.emplace(0, FileMark{.name = "a1", .path = path_, .position = position_},
+    file_.emplace(0, TrackedFile{.name = "a1", .path = path_, .position = position_},
                   *LogFile::open(path_), input_, rule_);
   }
   // Reads to the end, `later` than before. The records that are complete then.
@@ -87,7 +87,7 @@ class FollowLines : public testing::Test {
     return lines;
   }
 
-  std::string folder_;
+  std::string directory_;
   std::string path_;
   intake::InputOptions input_{.from_file = true};
   JoinRule rule_{.containers = true};
@@ -189,8 +189,8 @@ TEST_F(FollowLines, RawOnesStayAsTheyAre) {
 }
 
 TEST_F(FollowLines, KubernetesNamesTheirContainerInThePath) {
-  fs::create_directories(folder_ + "/pods/shop_cart-7d9_0f3c/web");
-  path_ = folder_ + "/pods/shop_cart-7d9_0f3c/web/0.log";
+  fs::create_directories(directory_ + "/pods/shop_cart-7d9_0f3c/web");
+  path_ = directory_ + "/pods/shop_cart-7d9_0f3c/web/0.log";
   write("2026-01-05T08:00:00Z stdout F one\n");
   input_.fields = {{.name = "pod", .value = "mine"}};
   start();
@@ -203,12 +203,12 @@ TEST_F(FollowLines, KubernetesNamesTheirContainerInThePath) {
 }
 
 // A listing sees a file twice if a rotation renames it meanwhile. Two links show the same.
-TEST(Folders, ARotatedFileIsFoundOnceUnderTwoNames) {
-  const TemporaryDirectory folder;
-  const std::string log = folder.path() + "/app.log";
+TEST(DirectoryWatcher, ARotatedFileIsFoundOnceUnderTwoNames) {
+  const TemporaryDirectory directory;
+  const std::string log = directory.path() + "/app.log";
   std::ofstream(log + ".1") << "line\n";
   std::filesystem::create_hard_link(log + ".1", log + ".2");
-  EXPECT_EQ(Folders().rotated(log, [](const FileFacts&) { return true; }).size(), 1U);
+  EXPECT_EQ(DirectoryWatcher().rotated(log, [](const FileStat&) { return true; }).size(), 1U);
 }
 
 }  // namespace

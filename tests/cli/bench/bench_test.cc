@@ -98,14 +98,14 @@ TEST(Medians, AreOfRunsNotOfRecords) {
   EXPECT_EQ(medians_of(runs).cpu_per_million, std::nullopt);
 }
 
-TEST(Tally, CountsOnlyWhatIsAcknowledgedWhileItMeasures) {
+TEST(RunStats, CountsOnlyWhatIsAcknowledgedWhileItMeasures) {
   const BenchClock::time_point start{};
-  Tally tally(kShort, start);
-  tally.acknowledged(start, start + milliseconds(19));
-  tally.acknowledged(start + milliseconds(19), start + milliseconds(20));
-  tally.acknowledged(start + milliseconds(70), start + milliseconds(79));
-  tally.acknowledged(start + milliseconds(70), start + milliseconds(80));
-  const RunResult result = tally.result();
+  RunStats stats(kShort, start);
+  stats.acknowledged(start, start + milliseconds(19));
+  stats.acknowledged(start + milliseconds(19), start + milliseconds(20));
+  stats.acknowledged(start + milliseconds(70), start + milliseconds(79));
+  stats.acknowledged(start + milliseconds(70), start + milliseconds(80));
+  const RunResult result = stats.result();
   EXPECT_EQ(result.records, 2U);
   EXPECT_EQ(result.bytes, 200U);
   EXPECT_DOUBLE_EQ(result.seconds, 0.06);
@@ -117,18 +117,18 @@ TEST(Tally, CountsOnlyWhatIsAcknowledgedWhileItMeasures) {
 TEST(Schedule, AStallCountsForEveryRecordThatWasDueMeanwhile) {
   const BenchClock::time_point start{};
   Schedule schedule(1000, start);
-  Tally tally({.record_bytes = 8, .duration = milliseconds(5000), .warmup = milliseconds(0)},
-              start);
+  RunStats stats({.record_bytes = 8, .duration = milliseconds(5000), .warmup = milliseconds(0)},
+                 start);
   const auto stalled_until = start + milliseconds(1000);
   std::uint64_t taken = 0;
   while (true) {
     const auto due = schedule.due(schedule.next());
     if (!schedule.take(stalled_until)) break;
-    tally.acknowledged(due, stalled_until);
+    stats.acknowledged(due, stalled_until);
     ++taken;
   }
   EXPECT_EQ(taken, 1001U);
-  const RunResult result = tally.result();
+  const RunResult result = stats.result();
   EXPECT_NEAR(static_cast<double>(result.latency.quantile(0.5)), 500e6, 10e6);
   EXPECT_EQ(result.latency.max(), 1'000'000'000);
 }
@@ -140,17 +140,17 @@ TEST(BenchValue, CarriesANumber) {
   EXPECT_EQ(BenchValue::number_in({}), std::nullopt);
 }
 
-TEST(AckLedger, KnowsABrokenPromise) {
-  AckLedger ledger(2);
-  ledger.acknowledged(0, 0, 10);
-  ledger.acknowledged(0, 1, 11);
-  ledger.acknowledged(1, 0, 12);
-  ledger.found(0, 0, 10);
-  ledger.found(0, 1, 99);  // another record stands there
-  ledger.found(1, 5, 12);  // not where it was acknowledged
-  ledger.found(0, 0, 7);   // of another shard
-  ledger.found(0, 0, 10);  // twice
-  const auto result = ledger.result();
+TEST(AckVerifier, KnowsABrokenPromise) {
+  AckVerifier verifier(2);
+  verifier.acknowledged(0, 0, 10);
+  verifier.acknowledged(0, 1, 11);
+  verifier.acknowledged(1, 0, 12);
+  verifier.found(0, 0, 10);
+  verifier.found(0, 1, 99);  // another record stands there
+  verifier.found(1, 5, 12);  // not where it was acknowledged
+  verifier.found(0, 0, 7);   // of another shard
+  verifier.found(0, 0, 10);  // twice
+  const auto result = verifier.result();
   EXPECT_EQ(result.acknowledged, 3U);
   EXPECT_EQ(result.kept, 1U);
   EXPECT_EQ(result.broken, 2U);
@@ -160,10 +160,10 @@ TEST(AppendLoad, ClosedLoopKeepsTheWindowFullAndReadsBack) {
   FakeClient client;
   client.make("a");
   client.make("b");
-  AckLedger ledger(2);
+  AckVerifier verifier(2);
   Workload workload = kShort;
   workload.in_flight = 4;
-  AppendLoad load(client, {"a", "b"}, workload, &ledger);
+  AppendLoad load(client, {"a", "b"}, workload, &verifier);
   const std::atomic<bool> interrupted{false};
   const auto result = load.run([] { return std::optional<double>(1.0); }, interrupted);
   ASSERT_TRUE(result) << result.error().describe();
@@ -172,9 +172,9 @@ TEST(AppendLoad, ClosedLoopKeepsTheWindowFullAndReadsBack) {
   EXPECT_EQ(result->latency.count(), result->records);
   EXPECT_GT(client.streams.at("a").records.size(), 0U);
   EXPECT_GT(client.streams.at("b").records.size(), 0U);
-  ASSERT_TRUE(read_back(client, {"a", "b"}, ledger, interrupted));
-  EXPECT_EQ(ledger.result().broken, 0U);
-  EXPECT_GE(ledger.result().kept, result->records);
+  ASSERT_TRUE(read_back(client, {"a", "b"}, verifier, interrupted));
+  EXPECT_EQ(verifier.result().broken, 0U);
+  EXPECT_GE(verifier.result().kept, result->records);
 }
 
 TEST(AppendLoad, OnScheduleStartsNoMoreThanTheRate) {
@@ -215,18 +215,18 @@ TEST(BenchStreams, PinnedStreamsLieInDifferentGroupsAndAreRemoved) {
   EXPECT_THAT(many.error().message(), HasSubstr("at most 8"));
 }
 
-class LimitTest : public testing::Test {
+class BaselineTest : public testing::Test {
  protected:
-  LimitTest() {
+  BaselineTest() {
     std::string pattern = testing::TempDir() + "lignum-limit-XXXXXX";
     directory_ = ::mkdtemp(pattern.data());
   }
-  ~LimitTest() override {
+  ~BaselineTest() override {
     std::error_code ignored;
     std::filesystem::remove_all(directory_, ignored);
   }
   // A busy machine may get nothing done in a short run: ever longer ones, until there is something.
-  static Result<RunResult> run_until_measured(LimitRig& rig, Workload& workload) {
+  static Result<RunResult> run_until_measured(BaselineRig& rig, Workload& workload) {
     constexpr std::chrono::seconds kLongest(20);
     while (true) {
       auto result = rig.run(workload, std::atomic<bool>{false});
@@ -237,10 +237,10 @@ class LimitTest : public testing::Test {
   std::string directory_;
 };
 
-TEST_F(LimitTest, RunsWithMajoritiesAndLeavesNothingBehind) {
+TEST_F(BaselineTest, RunsWithMajoritiesAndLeavesNothingBehind) {
   {
-    auto rig = LimitRig::make(
-        {.directory = directory_, .files = 2, .replicas = 3, .kind = LimitRig::Files::kFresh});
+    auto rig = BaselineRig::make(
+        {.directory = directory_, .files = 2, .replicas = 3, .kind = BaselineRig::Files::kFresh});
     ASSERT_TRUE(rig) << rig.error().describe();
     Workload workload = kShort;
     workload.groups = 2;
@@ -254,9 +254,9 @@ TEST_F(LimitTest, RunsWithMajoritiesAndLeavesNothingBehind) {
   EXPECT_TRUE(std::filesystem::is_empty(directory_));
 }
 
-TEST_F(LimitTest, PreWrittenFilesAndLargeRecordsOnSchedule) {
-  auto rig = LimitRig::make(
-      {.directory = directory_, .files = 1, .replicas = 1, .kind = LimitRig::Files::kRecycled});
+TEST_F(BaselineTest, PreWrittenFilesAndLargeRecordsOnSchedule) {
+  auto rig = BaselineRig::make(
+      {.directory = directory_, .files = 1, .replicas = 1, .kind = BaselineRig::Files::kRecycled});
   ASSERT_TRUE(rig) << rig.error().describe();
   Workload workload = kShort;
   workload.record_bytes = 16384;
@@ -272,19 +272,19 @@ TEST_F(LimitTest, PreWrittenFilesAndLargeRecordsOnSchedule) {
 }
 
 // A mistyped mount point would measure another disk.
-TEST_F(LimitTest, MeasuresNoDirectoryOfItsOwnMaking) {
-  const auto rig = LimitRig::make({.directory = directory_ + "/none",
-                                   .files = 1,
-                                   .replicas = 1,
-                                   .kind = LimitRig::Files::kFresh});
+TEST_F(BaselineTest, MeasuresNoDirectoryOfItsOwnMaking) {
+  const auto rig = BaselineRig::make({.directory = directory_ + "/none",
+                                      .files = 1,
+                                      .replicas = 1,
+                                      .kind = BaselineRig::Files::kFresh});
   ASSERT_FALSE(rig);
   EXPECT_EQ(rig.error().code(), Errc::kNotFound);
   EXPECT_FALSE(std::filesystem::exists(directory_ + "/none"));
 }
 
-TEST_F(LimitTest, AnInterruptionEndsIt) {
-  auto rig = LimitRig::make(
-      {.directory = directory_, .files = 1, .replicas = 1, .kind = LimitRig::Files::kFresh});
+TEST_F(BaselineTest, AnInterruptionEndsIt) {
+  auto rig = BaselineRig::make(
+      {.directory = directory_, .files = 1, .replicas = 1, .kind = BaselineRig::Files::kFresh});
   ASSERT_TRUE(rig);
   Workload workload = kShort;
   workload.duration = std::chrono::hours(1);
@@ -314,15 +314,15 @@ TEST(BenchReport, PutsTheRatioUnderTheTwoSides) {
                        .max = 500,
                        .cpu_per_million = 3.0,
                        .note = ""};
-  Medians limit = append;
-  limit.records_per_second = 80'000;
-  limit.p50 = 100;
-  limit.cpu_per_million = 1.5;
-  limit.note = "O_DIRECT, pre-written";
+  Medians baseline = append;
+  baseline.records_per_second = 80'000;
+  baseline.p50 = 100;
+  baseline.cpu_per_million = 1.5;
+  baseline.note = "O_DIRECT, pre-written";
   const BenchCell cell{.workload = kShort,
                        .append = append,
-                       .limit = limit,
-                       .verified = AckLedger::Result{.acknowledged = 1000, .kept = 1000}};
+                       .baseline = baseline,
+                       .verified = AckVerifier::Result{.acknowledged = 1000, .kept = 1000}};
   EXPECT_EQ(
       bench_table(cell),
       "100 B records, 64 in flight, 1 group\n"
@@ -335,15 +335,15 @@ TEST(BenchReport, PutsTheRatioUnderTheTwoSides) {
   EXPECT_THAT(bench_json(cell), HasSubstr("\"ratio\":{\"records_per_second\":7.5E-1"));
 }
 
-TEST(LimitDirectory, LiesBesideTheDataOfANodeOfThisMachineOnly) {
+TEST(BaselineDirectory, LiesBesideTheDataOfANodeOfThisMachineOnly) {
   const std::string temporary = std::filesystem::temp_directory_path();
   NodeStat stat;
   stat.data_directory = testing::TempDir() + "data";
   const std::string beside = std::filesystem::path(stat.data_directory).parent_path();
-  EXPECT_EQ(limit_directory("127.0.0.1:7400", stat), beside);
-  EXPECT_EQ(limit_directory("10.0.0.1:7400", stat), temporary);
+  EXPECT_EQ(baseline_directory("127.0.0.1:7400", stat), beside);
+  EXPECT_EQ(baseline_directory("10.0.0.1:7400", stat), temporary);
   stat.data_directory = "relative/data";
-  EXPECT_EQ(limit_directory("localhost:7400", stat), temporary);
+  EXPECT_EQ(baseline_directory("localhost:7400", stat), temporary);
 }
 
 }  // namespace

@@ -30,7 +30,7 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::MatchesRegex;
 
-TEST_F(VerbTest, AppendSaysHowMany) {
+TEST_F(CommandTest, AppendSaysHowMany) {
   client_.make("app");
   const Run done = append("one\ntwo\nthree\n");
   EXPECT_EQ(done.outcome, ExitCode::kOk);
@@ -40,7 +40,7 @@ TEST_F(VerbTest, AppendSaysHowMany) {
   EXPECT_THAT(client_.calls, Contains("flush"));
 }
 
-TEST_F(VerbTest, AppendPrintsAcksAndCopies) {
+TEST_F(CommandTest, AppendPrintsAcksAndCopies) {
   client_.make("app");
   AppendOptions options;
   options.json_acks = true;
@@ -52,7 +52,7 @@ TEST_F(VerbTest, AppendPrintsAcksAndCopies) {
   EXPECT_EQ(append("a\nb", options).out, "a\nb\n");
 }
 
-TEST_F(VerbTest, AppendToNoStreamSaysHowToMakeIt) {
+TEST_F(CommandTest, AppendToNoStreamSaysHowToMakeIt) {
   const Run done = append("x\n");
   ASSERT_FALSE(done.outcome);
   EXPECT_EQ(done.outcome.error().code(), Errc::kNotFound);
@@ -63,7 +63,7 @@ TEST_F(VerbTest, AppendToNoStreamSaysHowToMakeIt) {
   EXPECT_EQ(client_.streams.at("app").records.size(), 1U);
 }
 
-TEST_F(VerbTest, AppendNamesFailedAndUnknownRecords) {
+TEST_F(CommandTest, AppendNamesFailedAndUnknownRecords) {
   client_.make("app");
   client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
     if (append == 1) return Error(Errc::kUnknownOutcome, "the deadline passed");
@@ -81,9 +81,9 @@ TEST_F(VerbTest, AppendNamesFailedAndUnknownRecords) {
 }
 
 // What is behind them was sent before the first of them failed.
-TEST_F(VerbTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
+TEST_F(CommandTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
   client_.make("app");
-  client_.answers_at_flush = true;
+  client_.replies_at_flush = true;
   std::uint64_t first = 2;
   std::uint64_t last = 5;
   client_.outcome = [&](std::uint64_t append) -> std::optional<Error> {
@@ -118,9 +118,9 @@ TEST_F(VerbTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
 
 // "Again" would be wrong for lines that are not named, and of several shards one may hold what
 // another does not.
-TEST_F(VerbTest, AppendSaysWhatIsAppendedWhereItDoesNotNameAllThatIsMissing) {
+TEST_F(CommandTest, AppendSaysWhatIsAppendedWhereItDoesNotNameAllThatIsMissing) {
   client_.make("app", 2);
-  client_.answers_at_flush = true;
+  client_.replies_at_flush = true;
   std::uint64_t step = 2;
   Errc code = Errc::kTimeout;
   std::uint64_t begin = 3;
@@ -149,7 +149,7 @@ TEST_F(VerbTest, AppendSaysWhatIsAppendedWhereItDoesNotNameAllThatIsMissing) {
                            "append those that are not"));
 }
 
-TEST_F(VerbTest, AppendReadsNothingBehindAFailure) {
+TEST_F(CommandTest, AppendReadsNothingBehindAFailure) {
   client_.make("app");
   client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
     if (append == 1) return Error(Errc::kTimeout, "the deadline passed");
@@ -171,7 +171,7 @@ TEST_F(VerbTest, AppendReadsNothingBehindAFailure) {
 }
 
 // A signal looks like the end of the input, and what was read of a line like the last one.
-TEST_F(VerbTest, AnInterruptionStoresNoHalfLine) {
+TEST_F(CommandTest, AnInterruptionStoresNoHalfLine) {
   client_.make("app");
   const std::string pipe = directory_ + "/pipe";
   ASSERT_EQ(::mkfifo(pipe.c_str(), 0600), 0);
@@ -196,7 +196,7 @@ TEST_F(VerbTest, AnInterruptionStoresNoHalfLine) {
 }
 
 // To go on at once would only fail again.
-TEST_F(VerbTest, AppendToAHaltedGroupIsNotToBeRetriedAtOnce) {
+TEST_F(CommandTest, AppendToAHaltedGroupIsNotToBeRetriedAtOnce) {
   client_.make("app");
   client_.outcome = [](std::uint64_t) { return Error(Errc::kHalted, "the group is halted"); };
   AppendOptions options;
@@ -207,7 +207,7 @@ TEST_F(VerbTest, AppendToAHaltedGroupIsNotToBeRetriedAtOnce) {
   EXPECT_THAT(done.outcome.error().message(), HasSubstr("Once the group accepts appends again, "));
 }
 
-TEST_F(VerbTest, AppendSaysHowTextIsAppended) {
+TEST_F(CommandTest, AppendSaysHowTextIsAppended) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app";
@@ -220,7 +220,7 @@ TEST_F(VerbTest, AppendSaysHowTextIsAppended) {
               HasSubstr("Correct it and append it again, then the files after it: 'hello'"));
 }
 
-TEST_F(VerbTest, AppendNamesTheLineThatIsWrong) {
+TEST_F(CommandTest, AppendNamesTheLineThatIsWrong) {
   client_.make("app");
   client_.refusal = [](const Record& record) -> std::optional<Error> {
     if (record.value.size() > 3) return Error(Errc::kTooLarge, "the record is too large");
@@ -242,7 +242,7 @@ TEST_F(VerbTest, AppendNamesTheLineThatIsWrong) {
 }
 
 // What stood before a bad line is on disk, and the message says how to go on.
-TEST_F(VerbTest, AppendSaysHowToGoOnBehindABadLine) {
+TEST_F(CommandTest, AppendSaysHowToGoOnBehindABadLine) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app";
@@ -266,7 +266,7 @@ TEST_F(VerbTest, AppendSaysHowToGoOnBehindABadLine) {
   EXPECT_THAT(client_.calls, Contains("flush"));
 }
 
-TEST_F(VerbTest, AppendSaysWhatToDoWhereTheFirstItemIsBad) {
+TEST_F(CommandTest, AppendSaysWhatToDoWhereTheFirstItemIsBad) {
   client_.make("app");
   AppendOptions options;
   options.input.strict = true;
@@ -288,9 +288,9 @@ TEST_F(VerbTest, AppendSaysWhatToDoWhereTheFirstItemIsBad) {
 }
 
 // "The rest" would be wrong where something before it is missing.
-TEST_F(VerbTest, AppendClaimsNothingOfRecordsThatFailedBeforeABadLine) {
+TEST_F(CommandTest, AppendClaimsNothingOfRecordsThatFailedBeforeABadLine) {
   client_.make("app");
-  client_.answers_at_flush = true;
+  client_.replies_at_flush = true;
   client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
     if (append == 1) return Error(Errc::kUnknownOutcome, "the deadline passed");
     return std::nullopt;
@@ -306,7 +306,7 @@ TEST_F(VerbTest, AppendClaimsNothingOfRecordsThatFailedBeforeABadLine) {
               HasSubstr("may or may not be appended; the deadline passed. See with 'logctl tail"));
 }
 
-TEST_F(VerbTest, AppendOfOneBatchNamesTheLineToo) {
+TEST_F(CommandTest, AppendOfOneBatchNamesTheLineToo) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app/0";
@@ -320,7 +320,7 @@ TEST_F(VerbTest, AppendOfOneBatchNamesTheLineToo) {
   EXPECT_EQ(client_.streams.at("app").records.size(), 0U);
 }
 
-TEST_F(VerbTest, AppendWithAnExpectedOffsetIsOneBatchOrNothing) {
+TEST_F(CommandTest, AppendWithAnExpectedOffsetIsOneBatchOrNothing) {
   client_.make("app", 2);
   AppendOptions options;
   options.stream = "app/1";
@@ -337,7 +337,7 @@ TEST_F(VerbTest, AppendWithAnExpectedOffsetIsOneBatchOrNothing) {
   EXPECT_EQ(client_.streams.at("app").records.size(), 2U);
 }
 
-TEST_F(VerbTest, AppendWithAnExpectedOffsetMakesTheStreamWhereAsked) {
+TEST_F(CommandTest, AppendWithAnExpectedOffsetMakesTheStreamWhereAsked) {
   AppendOptions options;
   options.stream = "new/0";
   options.expected_offset = 0;
@@ -356,7 +356,7 @@ TEST_F(VerbTest, AppendWithAnExpectedOffsetMakesTheStreamWhereAsked) {
   EXPECT_EQ(client_.streams.at("new").records.size(), 1U);
 }
 
-TEST_F(VerbTest, AppendOfOneBatchNamesItsLimit) {
+TEST_F(CommandTest, AppendOfOneBatchNamesItsLimit) {
   client_.make("app");
   AppendOptions options;
   options.stream = "app/0";

@@ -18,7 +18,7 @@ namespace {
 
 using testing::HasSubstr;
 
-TEST_F(VerbTest, BenchAppendMeasuresVerifiesAndCleansUp) {
+TEST_F(CommandTest, BenchAppendMeasuresVerifiesAndCleansUp) {
   client_.node.groups = {{.group = GroupId(0)}, {.group = GroupId(1)}, {.group = GroupId(2)}};
   client_.node.data_directory = directory_ + "/data";
   Terminal terminal(ColorChoice::kNever);
@@ -30,7 +30,7 @@ TEST_F(VerbTest, BenchAppendMeasuresVerifiesAndCleansUp) {
   options.matrix.warmup = std::chrono::milliseconds(1);
   options.matrix.repeat = 2;
   options.matrix.format = ListFormat::kJson;
-  options.limit = false;
+  options.baseline = false;
   options.verify = true;
   testing::internal::CaptureStdout();
   const auto outcome = run_bench_append(client_, terminal, "127.0.0.1:7400", options, interrupted_);
@@ -41,7 +41,7 @@ TEST_F(VerbTest, BenchAppendMeasuresVerifiesAndCleansUp) {
   EXPECT_TRUE(client_.streams.empty());
 }
 
-TEST_F(VerbTest, BenchAppendWarnsOfALimitOnAnotherDisk) {
+TEST_F(CommandTest, BenchAppendWarnsOfALimitOnAnotherDisk) {
   client_.node.groups = {{.group = GroupId(0)}, {.group = GroupId(1)}};
   client_.node.data_directory = "elsewhere/data";
   Terminal terminal(ColorChoice::kNever);
@@ -69,7 +69,7 @@ TEST_F(VerbTest, BenchAppendWarnsOfALimitOnAnotherDisk) {
   EXPECT_EQ(warning(directory_ + "/data", std::nullopt), "");
 }
 
-TEST_F(VerbTest, BenchReadCountsValues) {
+TEST_F(CommandTest, BenchReadCountsValues) {
   client_.make("app");
   append("12345\n12345\n");
   Terminal terminal(ColorChoice::kNever);

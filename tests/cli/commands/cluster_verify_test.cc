@@ -45,7 +45,7 @@ class ReplicaCheckTest : public testing::Test {
     return check_replicas(
         {.nodes = {{NodeId(1), &nodes_[0]}, {NodeId(2), &nodes_[1]}, {NodeId(3), &nodes_[2]}},
          .streams = {nodes_[0].streams.find("app")->second.description},
-         .patience = std::chrono::milliseconds(20),
+         .timeout = std::chrono::milliseconds(20),
          .interrupted = interrupted_});
   }
 
@@ -107,7 +107,7 @@ TEST_F(ReplicaCheckTest, LeavesOutAStreamThatWasDeleted) {
   for (FakeClient& node : nodes_) node.streams.clear();
   const ReplicaCheck result = check_replicas({.nodes = {{NodeId(1), &nodes_[0]}},
                                               .streams = {old},
-                                              .patience = std::chrono::milliseconds(20),
+                                              .timeout = std::chrono::milliseconds(20),
                                               .interrupted = interrupted_});
   EXPECT_TRUE(result.shards.empty());
 }

@@ -75,13 +75,13 @@ inline CommandResult run_logctl(Client& client, const std::vector<std::string>& 
   });
 }
 
-class VerbTest : public testing::Test {
+class CommandTest : public testing::Test {
  protected:
-  VerbTest() {
+  CommandTest() {
     std::string pattern = testing::TempDir() + "lignum-commands-XXXXXX";
     directory_ = ::mkdtemp(pattern.data());
   }
-  ~VerbTest() override {
+  ~CommandTest() override {
     std::error_code ignored;
     std::filesystem::remove_all(directory_, ignored);
   }
@@ -98,11 +98,11 @@ class VerbTest : public testing::Test {
 
   // Runs a command with options that are already validated.
   template <class Options>
-  Run run(Outcome (*verb)(Session&, const Options&), const Options& options) {
+  Run run(Outcome (*command)(Session&, const Options&), const Options& options) {
     return capture_output([&](Terminal& terminal) {
       Session session{
           .client = *asked_, .terminal = terminal, .global = global_, .interrupted = interrupted_};
-      return verb(session, options);
+      return command(session, options);
     });
   }
 

@@ -6,7 +6,7 @@ namespace lignum::cli {
 
 namespace {
 
-TEST_F(VerbTest, CompleteListsCommandsAndStreamNames) {
+TEST_F(CommandTest, CompleteListsCommandsAndStreamNames) {
   client_.make("app");
   client_.make("web");
   EXPECT_EQ(logctl({"__complete", "--", "streams", "cr"}).out, "create\n");

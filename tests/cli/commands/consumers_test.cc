@@ -47,12 +47,12 @@ class Consumers : public testing::Test {
             .lag_us = static_cast<TimeUs>(records) * 1'000'000};
   }
   // Runs `logctl consumers ARGUMENTS`.
-  Run run(std::vector<std::string> words) {
-    words.insert(words.begin(), "consumers");
-    return run_logctl(client_, words, 10 * kHour);
+  Run run(std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), "consumers");
+    return run_logctl(client_, arguments, 10 * kHour);
   }
-  std::string refusal(std::vector<std::string> words) {
-    const Run refused = run(std::move(words));
+  std::string refusal(std::vector<std::string> arguments) {
+    const Run refused = run(std::move(arguments));
     return refused.outcome ? "was accepted" : refused.outcome.error().message();
   }
   ConsumerGroup& billing() { return client_.consumers.at("billing"); }
@@ -162,7 +162,7 @@ TEST_F(Consumers, AreChangedOnlyWithoutMembers) {
 }
 
 TEST_F(Consumers, HaveTheirNamesCompleted) {
-  EXPECT_THAT(complete_words({"consumers", "de"}), ElementsAre("describe", "delete"));
+  EXPECT_THAT(complete_arguments({"consumers", "de"}), ElementsAre("describe", "delete"));
   EXPECT_EQ(name_that_follows({"consumers", "seek", ""}), NameKind::kConsumers);
   EXPECT_EQ(name_that_follows({"consumers", "seek", "billing", ""}), NameKind::kStream);
 }

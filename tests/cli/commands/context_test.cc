@@ -17,11 +17,11 @@ namespace {
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-TEST_F(VerbTest, ContextsLiveInAFile) {
+TEST_F(CommandTest, ContextsLiveInAFile) {
   const std::string path = directory_ + "/logctl/config.toml";
-  const auto context = [&](std::vector<std::string> words) {
-    words.insert(words.begin(), "context");
-    return run_logctl(client_, words, 0, path);
+  const auto context = [&](std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), "context");
+    return run_logctl(client_, arguments, 0, path);
   };
   EXPECT_EQ(context({"use", "prod"}).outcome.error().code(), Errc::kNotFound);
   ASSERT_TRUE(context({"add", "prod", "p:1,q:2"}).outcome);

@@ -6,7 +6,7 @@ namespace lignum::cli {
 
 namespace {
 
-TEST_F(VerbTest, LogLevelTellsTheOldOne) {
+TEST_F(CommandTest, LogLevelTellsTheOldOne) {
   EXPECT_EQ(logctl({"node", "log-level", "debug"}).err, "log level is debug (was info)\n");
   EXPECT_EQ(client_.log_level, "debug");
 }

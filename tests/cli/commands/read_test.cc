@@ -20,7 +20,7 @@ namespace {
 using testing::Contains;
 using testing::HasSubstr;
 
-TEST_F(VerbTest, ReadShowsEverythingInOrder) {
+TEST_F(CommandTest, ReadShowsEverythingInOrder) {
   client_.make("app");
   append("one\ntwo\nthree\n");
   ReadOptions options;
@@ -35,7 +35,7 @@ TEST_F(VerbTest, ReadShowsEverythingInOrder) {
   EXPECT_EQ(read(options).out, "two\n");
 }
 
-TEST_F(VerbTest, TheLastOfWhatPassesTheFilterIsShown) {
+TEST_F(CommandTest, TheLastOfWhatPassesTheFilterIsShown) {
   client_.make("app");
   append("a1\nb1\na2\nb2\na3\n");
   ReadOptions options;
@@ -45,7 +45,7 @@ TEST_F(VerbTest, TheLastOfWhatPassesTheFilterIsShown) {
   EXPECT_EQ(read(options).out, "a2\na3\n");
 }
 
-TEST_F(VerbTest, AFilteredTailOfABusyStreamShowsTheLastMatchesAndAllThatCome) {
+TEST_F(CommandTest, AFilteredTailOfABusyStreamShowsTheLastMatchesAndAllThatCome) {
   // It idles in the midst of what is there, and never behind it.
   BusyClient busy({"a0", "a1", std::nullopt, "a2", "a3", "b"}, {"a4", "b", "a5", "a6", "a7"});
   asked_ = &busy;
@@ -58,7 +58,7 @@ TEST_F(VerbTest, AFilteredTailOfABusyStreamShowsTheLastMatchesAndAllThatCome) {
   EXPECT_EQ(read(options).out, "a2\na3\na4\na5\na6\na7\n");
 }
 
-TEST_F(VerbTest, ACursorStaysBeforeTheRecordThatEndedTheRead) {
+TEST_F(CommandTest, ACursorStaysBeforeTheRecordThatEndedTheRead) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   ReadOptions options;
@@ -75,7 +75,7 @@ TEST_F(VerbTest, ACursorStaysBeforeTheRecordThatEndedTheRead) {
 }
 
 // The library leaves out other levels: what it hands out next may lie far behind the end.
-TEST_F(VerbTest, ACursorStaysAtTheEndThatWasAskedFor) {
+TEST_F(CommandTest, ACursorStaysAtTheEndThatWasAskedFor) {
   client_.make("app");
   append("0\n1\n2\n3\n");
   append("4\n", {.input = {.level = Level::kError}});
@@ -89,7 +89,7 @@ TEST_F(VerbTest, ACursorStaysAtTheEndThatWasAskedFor) {
   EXPECT_EQ(*load_cursor(*options.cursor_file), "v2:1:0=3");
 }
 
-TEST_F(VerbTest, OffsetsOfOneShardBoundAReadAndItsCursor) {
+TEST_F(CommandTest, OffsetsOfOneShardBoundAReadAndItsCursor) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   ReadOptions options;
@@ -101,7 +101,7 @@ TEST_F(VerbTest, OffsetsOfOneShardBoundAReadAndItsCursor) {
   EXPECT_EQ(*load_cursor(*options.cursor_file), "v2:1:0=3");
 }
 
-TEST_F(VerbTest, ACursorFileGoesOnWhereItStopped) {
+TEST_F(CommandTest, ACursorFileGoesOnWhereItStopped) {
   client_.make("app");
   append("one\n");
   ReadOptions options;
@@ -115,7 +115,7 @@ TEST_F(VerbTest, ACursorFileGoesOnWhereItStopped) {
   EXPECT_THAT(client_.calls, Contains("cursor v2:1:0=1"));
 }
 
-TEST_F(VerbTest, ACursorFileThatCannotBeKeptStopsATailBeforeItStarts) {
+TEST_F(CommandTest, ACursorFileThatCannotBeKeptStopsATailBeforeItStarts) {
   client_.make("app");
   append("one\n");
   ReadOptions options;
@@ -133,7 +133,7 @@ TEST_F(VerbTest, ACursorFileThatCannotBeKeptStopsATailBeforeItStarts) {
   EXPECT_EQ(damaged.out, "");
 }
 
-TEST_F(VerbTest, PatternsNameStreams) {
+TEST_F(CommandTest, PatternsNameStreams) {
   client_.make("app-a");
   client_.make("app-b");
   client_.make("web");
@@ -150,7 +150,7 @@ TEST_F(VerbTest, PatternsNameStreams) {
   EXPECT_THAT(read(options).outcome.error().message(), HasSubstr("streams, and --query WORD"));
 }
 
-TEST_F(VerbTest, GapsAndStallsAreToldOnStandardError) {
+TEST_F(CommandTest, GapsAndStallsAreToldOnStandardError) {
   client_.make("app");
   append("x\n");
   client_.gaps = {{.stream = "app",
@@ -168,7 +168,7 @@ TEST_F(VerbTest, GapsAndStallsAreToldOnStandardError) {
   EXPECT_THAT(done.err, HasSubstr("node 2 is behind"));
 }
 
-TEST_F(VerbTest, AnInterruptedTailEndsWith130) {
+TEST_F(CommandTest, AnInterruptedTailEndsWith130) {
   client_.make("app");
   interrupted_ = true;
   ReadOptions options;

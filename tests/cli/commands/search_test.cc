@@ -35,16 +35,16 @@ class SearchTest : public testing::Test {
     ASSERT_TRUE(client_.append_wait(stream, std::move(record)));
   }
 
-  CommandResult run(std::vector<std::string> words) {
-    if (words.front() != "count") words.insert(words.end(), {"-o", "cat"});
-    return run_logctl(client_, words, kNow);
+  CommandResult run(std::vector<std::string> arguments) {
+    if (arguments.front() != "count") arguments.insert(arguments.end(), {"-o", "cat"});
+    return run_logctl(client_, arguments, kNow);
   }
 
   // What a command says beside its results.
-  std::string hint(std::vector<std::string> words) { return run(std::move(words)).err; }
+  std::string hint(std::vector<std::string> arguments) { return run(std::move(arguments)).err; }
 
-  std::string print(std::vector<std::string> words) {
-    const CommandResult result = run(std::move(words));
+  std::string print(std::vector<std::string> arguments) {
+    const CommandResult result = run(std::move(arguments));
     return result.outcome ? result.out : result.outcome.error().message();
   }
 
@@ -98,13 +98,13 @@ TEST_F(SearchTest, WordsArePastedText) {
 TEST_F(SearchTest, NamesOfFieldsThatNoRecordHasGetAHint) {
   add("a", {{.name = "host", .value = "web1"}, {.name = "region", .value = "uk"}});
   constexpr std::string_view kText = "no record has a field 'hots'; did you mean 'host'?\n";
-  for (const std::string verb : {"read", "tail", "count"}) {
-    EXPECT_EQ(hint({verb, "app", "hots=web1"}), kText);
-    EXPECT_EQ(hint({verb, "app", "hots!=web1"}), kText) << "although everything matches";
-    EXPECT_EQ(hint({verb, "app", "region:uk,de"}),
+  for (const std::string command : {"read", "tail", "count"}) {
+    EXPECT_EQ(hint({command, "app", "hots=web1"}), kText);
+    EXPECT_EQ(hint({command, "app", "hots!=web1"}), kText) << "although everything matches";
+    EXPECT_EQ(hint({command, "app", "region:uk,de"}),
               "several values are written region=uk region=de\n");
     for (const std::string query : {"host=web2", "host!=web1", "host=web1", "-user:*", "missing"}) {
-      EXPECT_EQ(hint({verb, "app", "--query", query}), "") << query;
+      EXPECT_EQ(hint({command, "app", "--query", query}), "") << query;
     }
   }
   EXPECT_THAT(hint({"read", "app", "severity=error"}), HasSubstr("like level:error"));
@@ -244,8 +244,8 @@ TEST_F(SearchTest, CountingByAFieldThatNoRecordHasSaysWhichThereAre) {
 
 TEST_F(SearchTest, AnEndBeforeTheBeginningIsRefused) {
   add("a");
-  for (const char* verb : {"read", "count"}) {
-    EXPECT_THAT(print({verb, "app", "-S", "1h", "-U", "2h"}),
+  for (const char* command : {"read", "count"}) {
+    EXPECT_THAT(print({command, "app", "-S", "1h", "-U", "2h"}),
                 HasSubstr("the end is before the beginning"));
   }
 }

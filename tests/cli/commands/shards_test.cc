@@ -11,7 +11,7 @@ namespace {
 
 using testing::HasSubstr;
 
-TEST_F(VerbTest, BalanceMarksAPartialPlanInEveryFormat) {
+TEST_F(CommandTest, BalanceMarksAPartialPlanInEveryFormat) {
   const std::string remark = "only the next 300 moves are listed";
   client_.balance_state.remarks = {remark};
   client_.balance_state.next.resize(300);

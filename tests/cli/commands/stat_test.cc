@@ -11,7 +11,7 @@ namespace {
 
 using testing::HasSubstr;
 
-TEST_F(VerbTest, StatIsUnhealthyWhereSomethingIs) {
+TEST_F(CommandTest, StatIsUnhealthyWhereSomethingIs) {
   client_.node.groups.push_back({.group = GroupId(1), .role = "leader"});
   EXPECT_EQ(logctl({"stat"}).outcome, ExitCode::kOk);
   client_.node.disk_full = true;

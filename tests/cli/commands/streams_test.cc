@@ -21,7 +21,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-TEST_F(VerbTest, StreamsAreMadeAndListed) {
+TEST_F(CommandTest, StreamsAreMadeAndListed) {
   const std::vector<std::string> create = {"streams", "create", "app", "-s", "2"};
   EXPECT_EQ(logctl(create).err, "stream app: 2 shards, kept 7d\n");
   EXPECT_EQ(exit_code(logctl(create).outcome.error().code()), ExitCode::kConflict);
@@ -35,7 +35,7 @@ TEST_F(VerbTest, StreamsAreMadeAndListed) {
               HasSubstr("name the stream without its shard: app"));
 }
 
-TEST_F(VerbTest, NothingIsDestroyedUnasked) {
+TEST_F(CommandTest, NothingIsDestroyedUnasked) {
   client_.make("app");
   append("0\n1\n2\n3\n");
   client_.calls.clear();
@@ -58,7 +58,7 @@ TEST_F(VerbTest, NothingIsDestroyedUnasked) {
   EXPECT_EQ(logctl({"streams", "delete", "app", "--yes"}).outcome.error().code(), Errc::kNotFound);
 }
 
-TEST_F(VerbTest, ATrimSaysWhatGoes) {
+TEST_F(CommandTest, ATrimSaysWhatGoes) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   client_.calls.clear();
@@ -79,7 +79,7 @@ TEST_F(VerbTest, ATrimSaysWhatGoes) {
 }
 
 // A digit too many would delete everything.
-TEST_F(VerbTest, ATrimAboveTheEndIsRefused) {
+TEST_F(CommandTest, ATrimAboveTheEndIsRefused) {
   client_.make("app");
   append("0\n1\n2\n3\n4\n");
   client_.calls.clear();
@@ -96,7 +96,7 @@ TEST_F(VerbTest, ATrimAboveTheEndIsRefused) {
   EXPECT_THAT(client_.calls, ElementsAre("trim app/0 5"));
 }
 
-TEST_F(VerbTest, ATrimBelowTheStartHasNothingToDo) {
+TEST_F(CommandTest, ATrimBelowTheStartHasNothingToDo) {
   auto& stream = client_.make("app");
   stream.description.shards[0].start = Offset(9);
   stream.description.shards[0].next = Offset(12);
@@ -109,7 +109,7 @@ TEST_F(VerbTest, ATrimBelowTheStartHasNothingToDo) {
   EXPECT_THAT(client_.calls, IsEmpty());
 }
 
-TEST_F(VerbTest, ATrimOfAShardThatIsNotThereNamesTheStream) {
+TEST_F(CommandTest, ATrimOfAShardThatIsNotThereNamesTheStream) {
   client_.make("app", 2);
   const Run missing = logctl({"streams", "trim", "app/7", "--before", "1", "--yes"});
   ASSERT_FALSE(missing.outcome);
@@ -120,7 +120,7 @@ TEST_F(VerbTest, ATrimOfAShardThatIsNotThereNamesTheStream) {
             Error(Errc::kUnavailable, "gone"));
 }
 
-TEST_F(VerbTest, TrimParsesOffsetAsDecimal) {
+TEST_F(CommandTest, TrimParsesOffsetAsDecimal) {
   client_.make("app", 2).description.shards[1].next = Offset(12);
   for (const std::string text : {"7", "010", "08"}) {
     EXPECT_TRUE(logctl({"streams", "trim", "app/1", "--before", text, "--yes"}).outcome) << text;
@@ -132,7 +132,7 @@ TEST_F(VerbTest, TrimParsesOffsetAsDecimal) {
 }
 
 // The server decides which shard counts are valid, so 0 is passed on.
-TEST_F(VerbTest, CreateParsesShardCountAsDecimal) {
+TEST_F(CommandTest, CreateParsesShardCountAsDecimal) {
   for (const auto& [text, number] :
        {std::pair("010", 10U), std::pair("08", 8U), std::pair("0", 0U)}) {
     client_.streams.clear();
@@ -141,7 +141,7 @@ TEST_F(VerbTest, CreateParsesShardCountAsDecimal) {
   }
 }
 
-TEST_F(VerbTest, CreateSendsRetentionSettings) {
+TEST_F(CommandTest, CreateSendsRetentionSettings) {
   ASSERT_TRUE(
       logctl({"streams", "create", "app", "--retention", "forever", "--retention-bytes", "1GiB"})
           .outcome);
@@ -151,7 +151,7 @@ TEST_F(VerbTest, CreateSendsRetentionSettings) {
   EXPECT_EQ(client_.last_create.retention_bytes, -1);
 }
 
-TEST_F(VerbTest, SetSendsSizeLimitInBytes) {
+TEST_F(CommandTest, SetSendsSizeLimitInBytes) {
   const StreamDescription& stream = client_.make("app").description;
   for (const auto& [text, bytes] :
        {std::pair("50B", 50U), std::pair("0.5KiB", 512U), std::pair("1048576", 1048576U)}) {

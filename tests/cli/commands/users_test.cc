@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/client/client.h"
 #include "net/client/client_access.h"
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
@@ -22,12 +23,12 @@ class Users : public testing::Test {
   using Run = CommandResult;
 
   // Runs `logctl users ARGUMENTS`.
-  Run run(std::vector<std::string> words) {
-    words.insert(words.begin(), {"--endpoints", "10.0.0.1:7400", "--utc", "users"});
-    return run_logctl(client_, words);
+  Run run(std::vector<std::string> arguments) {
+    arguments.insert(arguments.begin(), {"--endpoints", "10.0.0.1:7400", "--utc", "users"});
+    return run_logctl(client_, arguments);
   }
-  std::string refusal(std::vector<std::string> words) {
-    const Run refused = run(std::move(words));
+  std::string refusal(std::vector<std::string> arguments) {
+    const Run refused = run(std::move(arguments));
     return refused.outcome ? "was accepted" : refused.outcome.error().message();
   }
   void add_ada() { ASSERT_TRUE(run({"add", "ada", "--admin"}).outcome); }
@@ -111,7 +112,7 @@ TEST_F(Users, AreToldOfStreamsThatAreMissing) {
 }
 
 TEST_F(Users, WrongWordsAreExplained) {
-  for (const auto& [words, complaint] :
+  for (const auto& [arguments, complaint] :
        std::vector<std::pair<std::vector<std::string>, std::string>>{
            {{"add", "bob", "--write-rate", "10"}, "--write-rate: "},
            {{"add", "bob", "--write-rate", "0"}, "'unlimited' removes the limit"},
@@ -122,7 +123,7 @@ TEST_F(Users, WrongWordsAreExplained) {
            {{"set", "bob", "--revoke", "admin x"}, "--revoke: 'admin x'"},
            {{"key", "rm", "bob", "x"}, "NUMBER: 'x'"},
            {{"remove", "bob"}, "did you mean 'rm'?"}}) {
-    EXPECT_THAT(refusal(words), HasSubstr(complaint)) << testing::PrintToString(words);
+    EXPECT_THAT(refusal(arguments), HasSubstr(complaint)) << testing::PrintToString(arguments);
   }
 }
 

@@ -54,7 +54,7 @@ class Access : public testing::Test {
     return who + "@" + access->endpoints.front();
   }
 
-  AccessWords words_;
+  AccessFlags words_;
   std::string config_;
   std::string directory_;
 };
