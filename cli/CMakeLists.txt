@@ -2,57 +2,41 @@ add_subdirectory(bench)
 
 # What was meant by a wrong word; jepsen asks it too.
 lignum_library(lignum_words
-  SOURCES word_hints.cc
+  SOURCES config/suggestions.cc
   PUBLIC lignum_base PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
 
 # logctl: everything but main is a library, so that tests link it.
+# The sources that include CLI11 come first, so that few unity batches parse it.
+file(GLOB logctl_commands CONFIGURE_DEPENDS commands/*.cc)
 lignum_library(lignum_cli
   SOURCES
-    append.cc
-    append_arguments.cc
-    append_report.cc
-    backup.cc
-    admin_arguments.cc
-    bench.cc
-    bench_command.cc
-    cluster_access.cc
-    cluster_status.cc
-    cluster_verify.cc
+    ${logctl_commands}
     command_line.cc
-    completion.cc
-    contexts.cc
-    exit_code.cc
-    global_words.cc
-    input_file.cc
-    login_verbs.cc
-    node_verbs.cc
+    config/completion.cc
+    config/global_flags.cc
     program.cc
-    read.cc
-    read_arguments.cc
-    record_lines.cc
-    record_printer.cc
-    streams.cc
-    terminal.cc
-    text_file.cc
-    user_verbs.cc
-    verify.cc
-    flag_value.cc
-    follow/file_set.cc
-    follow/file_set_rotation.cc
-    follow/folders.cc
-    follow/follow_state.cc
-    follow/followed_file.cc
-    follow/follower.cc
-    follow/journal_file.cc
-    follow/journal_record.cc
-    follow/journal_set.cc
-    follow/log_file.cc
-    follow/sent_records.cc
-    line_joiner.cc
-  APART
-    append_stream.cc
-    consumers.cc
-    shards.cc
+    agent/agent.cc
+    agent/directory_watcher.cc
+    agent/file_set.cc
+    agent/follow_state.cc
+    agent/followed_file.cc
+    agent/journal_file.cc
+    agent/journal_record.cc
+    agent/journal_set.cc
+    agent/log_file.cc
+    agent/sent_records.cc
+    append/append_report.cc
+    append/append_stream.cc
+    config/cluster_access.cc
+    config/contexts.cc
+    config/flag_value.cc
+    config/text_file.cc
+    input/input_file.cc
+    input/multiline.cc
+    input/record_lines.cc
+    output/exit_code.cc
+    output/record_printer.cc
+    output/terminal.cc
   PUBLIC lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
   PRIVATE lignum_backup_runner lignum_bench lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH

@@ -20,7 +20,7 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "cli/word_hints.h"
+#include "cli/config/suggestions.h"
 #include "jepsen/check/log_check.h"
 #include "jepsen/explore/model_checker.h"
 #include "jepsen/live/live_command.h"
@@ -187,7 +187,7 @@ std::optional<int> parse(CLI::App& app, const std::vector<std::string>& words) {
     fmt::print("{}", app.help());
     return 0;
   } catch (const CLI::ParseError& error) {
-    fmt::print(stderr, "jepsen: {}\n", cli::refuse_words(app, words, error.what()).message());
+    fmt::print(stderr, "jepsen: {}\n", cli::usage_error(app, words, error.what()).message());
     return kUsage;
   }
   return std::nullopt;

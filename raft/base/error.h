@@ -15,7 +15,7 @@
 namespace lignum {
 
 // All ways in which an operation can fail. The numbers are part of the wire protocol: never reuse
-// one. tests/tidy checks that each has an exit code in cli/exit_code.cc.
+// one. tests/tidy checks that each has an exit code in cli/output/exit_code.cc.
 enum class Errc : std::uint8_t {
   kInvalidArgument = 1,    // the request itself is wrong; repeating it cannot help
   kNotFound = 2,           // no such stream, shard, file or context

@@ -29,7 +29,7 @@ Findings check_headers(const Tree& tree);
 // Every .cc stands in a CMakeLists.txt of its folder or above.
 Findings check_targets(const Tree& tree);
 
-// Every Errc has an exit code in cli/exit_code.cc.
+// Every Errc has an exit code in cli/output/exit_code.cc.
 Findings check_exit_codes(const Tree& tree);
 
 // Relative links in documents, and documents named in sources, exist; so do the headings that a

@@ -109,7 +109,7 @@ Findings check_targets(const Tree& tree) {
 Findings check_exit_codes(const Tree& tree) {
   Findings findings;
   const std::string header = "raft/base/error.h";
-  const std::string_view mapping = tree.text("cli/exit_code.cc");
+  const std::string_view mapping = tree.text("cli/output/exit_code.cc");
   bool inside = false;
   int number = 0;
   for (const std::string_view line : lines_of(tree.text(header))) {
@@ -120,7 +120,7 @@ Findings check_exit_codes(const Tree& tree) {
     if (inside && start != std::string_view::npos && line.substr(start).starts_with('k')) {
       const std::string_view name = line.substr(start, line.find_first_of(" =,", start) - start);
       if (!has_word(mapping, "Errc::" + std::string(name))) {
-        findings.push_back({header, number, std::string(name) + " is not in cli/exit_code.cc"});
+        findings.push_back({header, number, std::string(name) + " is not in cli/output/exit_code.cc"});
       }
     }
   }

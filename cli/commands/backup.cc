@@ -1,0 +1,588 @@
+// `logctl backup`: creates, lists, verifies and deletes backups of a cluster.
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <atomic>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/value.hpp>
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/cluster_access.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/global_flags.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/backup/verify.h"
+#include "net/client/backup/expiry.h"
+#include "net/client/backup/repository.h"
+#include "net/client/backup/backup_keys.h"
+#include "net/client/backup/backup_job.h"
+#include "storage/object/object_store.h"
+#include "net/client/backup/key_file.h"
+#include "net/client/backup/runner.h"
+#include "storage/object/store_url.h"
+#include "net/client/client.h"
+#include "net/proto/backup.pb.h"
+#include "storage/text/units.h"
+#include "net/tls/cluster_keys.h"
+#include "net/wire/cluster_lineage.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kBackupHelp = R"(
+Each backup has all records that were acknowledged before it began, but copies only what the last
+one lacks. It has the users and the settings of streams, and never the cluster's token: keep a copy
+of that elsewhere. An interrupted backup is continued by the next one.
+If a backup lacks records, the first line begins with INCOMPLETE, and the exit code is 10. Only
+'create' needs a cluster. Exit code 7 means damage.
+With the setting backup.to, logd makes a backup every day by itself. 'logd restore' brings it back.
+
+The cluster signs each backup. 'ls' and 'verify' trust the cluster of your login or --token-file,
+and those of --cluster-key. With --key-file, or the setting backup.key_file, a backup is also
+encrypted. Without that key it cannot be restored.
+
+S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL unless it is Amazon's:
+in the environment, or as lines NAME=VALUE in /etc/lignum/backup.env.
+
+Examples:
+  logctl backup create /mnt/backup/lignum    # now, before an upgrade
+  logctl backup ls s3://backups/lignum
+  logctl backup verify s3://backups/lignum   # on any machine
+  (umask 077; logctl backup key > backup.key))";
+
+// The URL of each is where the backups are.
+struct BackupCreateOptions {
+  std::string url;
+  // The file of backup keys. Empty: the backup is not encrypted.
+  std::string key_file{};
+  // Bytes of records per second; 0: no limit. Empty: the default.
+  std::optional<std::uint64_t> rate;
+  // Older backups are deleted afterwards. Empty: none.
+  std::optional<std::chrono::milliseconds> keep;
+  ListFormat format = ListFormat::kTable;
+};
+
+// The keys for reading backups, in addition to the cluster key of the login or token.
+struct BackupReadKeys {
+  // Public keys of trusted clusters.
+  std::vector<std::string> clusters;
+  // The file of backup keys; may be empty.
+  std::string key_file;
+};
+
+struct BackupListOptions {
+  std::string url;
+  BackupReadKeys keys{};
+  ListFormat format = ListFormat::kTable;
+};
+
+struct BackupVerifyOptions {
+  std::string url;
+  BackupReadKeys keys{};
+  ListFormat format = ListFormat::kTable;
+};
+
+struct BackupRemoveOptions {
+  std::string url;
+  std::string cluster;
+  bool yes = false;
+};
+
+namespace json = boost::json;
+
+Result<void> check_interrupted(const std::atomic<bool>& interrupted) {
+  if (interrupted) return fail(Errc::kCancelled, "interrupted");
+  return {};
+}
+
+// On a terminal the line changes all the time; otherwise there is one a minute.
+net::ProgressMeter meter_on(Terminal& terminal, std::string activity) {
+  if (terminal.status_is_tty()) {
+    return {std::move(activity), net::ProgressMeter::kOnTerminal,
+            [&terminal](const std::string& text) { terminal.progress(text); }};
+  }
+  return {std::move(activity), net::ProgressMeter::kInFile,
+          [&terminal](const std::string& text) { terminal.status(text); }};
+}
+
+std::unexpected<Error> no_backup(const std::string& url) {
+  return fail(Errc::kNotFound, fmt::format("there is no backup in {}", url));
+}
+
+// Opens a store to read the backups in it, also those that were deleted or overwritten.
+Result<std::unique_ptr<storage::BackupStore>> open_for_reading(Terminal& terminal,
+                                                           const std::string& url,
+                                                           const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, storage::open_store(url, interrupted));
+  const auto included = store->include_old_versions();
+  if (!included) terminal.status("warning: " + included.error().message());
+  return store;
+}
+
+// Collects the keys of the flags, and the cluster keys of the login or token.
+Result<net::BackupKeys> keys_for_reading(const GlobalOptions& global, const BackupReadKeys& given) {
+  if (!std::ranges::all_of(given.clusters, net::is_public_key)) {
+    return fail(Errc::kInvalidArgument,
+                "--cluster-key needs a cluster's public key: the 43 characters after the last '/' "
+                "of a login line");
+  }
+  TRY_ASSIGN(encryption, net::read_backup_keys(given.key_file));
+  net::BackupKeys keys{.clusters = given.clusters, .encryption = std::move(encryption)};
+  const ClusterAccess& access = global.access;
+  if (access.login)
+    std::ranges::copy(access.login->cluster_keys, std::back_inserter(keys.clusters));
+  if (!access.token.empty()) {
+    TRY_ASSIGN(cluster, net::ClusterKeys::derive(access.token));
+    keys.clusters.push_back(cluster->public_key());
+  }
+  return keys;
+}
+
+json::object to_json(const std::string& name, const schema::BackupRecord& backup) {
+  return {{"cluster", net::cluster_name(backup.cluster_id())},
+          {"name", name},
+          {"time", rfc3339(backup.moment_us(), Zone::kUtc)},
+          {"streams", backup.streams()},
+          {"records", backup.records()},
+          {"bytes", backup.bytes()},
+          {"complete", net::is_complete(backup)},
+          {"missing", net::missing_in(backup)},
+          {"cluster_key", backup.cluster_key()},
+          {"key_id", backup.key_id().empty() ? json::value() : json::value(backup.key_id())},
+          {"locked_until", backup.locked_until_us() == 0
+                               ? json::value()
+                               : json::value(rfc3339(backup.locked_until_us(), Zone::kUtc))}};
+}
+
+void print_outcome(Terminal& terminal, const GlobalOptions& global, ListFormat format,
+                   const net::BackupOutcome& outcome) {
+  const schema::BackupRecord& backup = outcome.backup;
+  if (format == ListFormat::kJson) {
+    json::object line = to_json(outcome.name, backup);
+    line["copied_records"] = outcome.copied.records_done;
+    line["copied_bytes"] = outcome.copied.bytes_done;
+    line["remarks"] = json::array(outcome.remarks.begin(), outcome.remarks.end());
+    return terminal.data(json::serialize(line) + "\n");
+  }
+  if (!outcome.complete()) {
+    terminal.data(fmt::format("INCOMPLETE: {}\n", net::missing_in(backup)));
+    // Before the remarks.
+    terminal.flush();
+  }
+  for (const std::string& remark : outcome.remarks) terminal.status("warning: " + remark);
+  terminal.data(fmt::format("backup of {}: {} records, {} (copied now: {})\n",
+                            rfc3339(backup.moment_us(), global.zone), grouped(backup.records()),
+                            human_bytes(backup.bytes()), human_bytes(outcome.copied.bytes_done)));
+}
+
+// Estimates how long a restore takes on this machine. Reads, checks and unpacks some bundles of one
+// backup, for about half a second. The disk that a restore would write to is not known.
+class RestoreSpeed {
+ public:
+  RestoreSpeed(net::BackupFolder& repository, const schema::BackupRecord& backup) {
+    for (const schema::GroupBackup& group : backup.groups()) {
+      if (!group.has_list() || seconds_ >= kSampleSeconds) continue;
+      const auto list = repository.list(group);
+      if (list) sample(repository, *list);
+    }
+  }
+
+  [[nodiscard]] std::chrono::seconds time_for(const schema::BackupRecord& backup) const {
+    const double per_byte = (bytes_ > 0 ? seconds_ / bytes_ : 0) + 1 / kDiskBytesPerSecond;
+    return std::chrono::seconds(
+        1 + static_cast<std::int64_t>(per_byte * static_cast<double>(backup.bytes())));
+  }
+
+ private:
+  static constexpr double kSampleSeconds = 0.5;
+  static constexpr double kDiskBytesPerSecond = 300e6;
+
+  void sample(net::BackupFolder& repository, const schema::BundleList& list) {
+    // The largest first: they have most of the bytes.
+    std::vector<schema::BundleRecord> bundles(list.bundles().begin(), list.bundles().end());
+    std::ranges::sort(bundles, std::greater(), [](const auto& it) { return it.object().bytes(); });
+    for (const schema::BundleRecord& bundle : bundles) {
+      if (!bundle.has_object() || seconds_ >= kSampleSeconds) return;
+      const auto start = std::chrono::steady_clock::now();
+      if (!repository.bundle(GroupId(list.group()), bundle)) return;
+      seconds_ += std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+      for (const schema::BundleShard& shard : bundle.shards())
+        bytes_ += static_cast<double>(shard.bytes());
+    }
+  }
+
+  double seconds_ = 0;
+  double bytes_ = 0;
+};
+
+// The backups of all clusters, as rows and as lines of JSON.
+struct Listing {
+  Table table{{"TIME", "STREAMS", "RECORDS", "SIZE", "RESTORE", "CLUSTER", "STATE"}};
+  std::string lines;
+  // Why the newest backup of a cluster is not complete.
+  std::string warnings;
+  // The ids of all clusters in the store.
+  std::vector<std::string> ids;
+  bool damaged = false;
+};
+
+std::string backup_state(const storage::StoredObject& file, const schema::BackupRecord& backup) {
+  const std::string missing = net::missing_in(backup);
+  return (file.deleted ? "deleted, but its versions are " : "") +
+         (missing.empty() ? "complete" : "INCOMPLETE: " + missing) +
+         (backup.key_id().empty() ? "" : ", encrypted with key " + backup.key_id());
+}
+
+// Lists a backup that the keys refuse. Its objects are not read.
+void list_unverified(const net::BackupFolder& repository, const std::string& name,
+                     const schema::BackupRecord& backup, Zone zone, Listing& listing) {
+  const std::string why = repository.keys().check(backup).error().message();
+  listing.table.add({rfc3339(backup.moment_us(), zone), grouped(backup.streams()),
+                     grouped(backup.records()), human_bytes(backup.bytes()), "-",
+                     repository.cluster(), "UNVERIFIED: " + why});
+  json::object line = to_json(name, backup);
+  line["authenticated"] = false;
+  line["unverified"] = why;
+  listing.lines += json::serialize(line) + "\n";
+}
+
+Result<void> list_corrupt(net::BackupFolder& repository, const std::string& name,
+                          const storage::StoredObject& file, const std::string& why, Listing& listing) {
+  if (!file.deleted) {
+    // A backup that has expired since the listing began is not damaged.
+    TRY_ASSIGN(remaining, repository.objects(net::BackupFolder::Part::kBackups));
+    if (!remaining.contains(name)) return {};
+  }
+  // The versions of an expired backup disappear one by one.
+  listing.damaged = listing.damaged || !file.deleted;
+  listing.table.add({name.substr(0, name.find('-')), "-", "-", "-", "-", repository.cluster(),
+                     (file.deleted ? "deleted: " : "damaged: ") + why});
+  const json::object line{{"cluster", repository.cluster()},
+                          {"name", name},
+                          {"damage", why},
+                          {"deleted", file.deleted}};
+  listing.lines += json::serialize(line) + "\n";
+  return {};
+}
+
+Result<void> list_cluster(net::BackupFolder& repository, Zone zone, Listing& listing) {
+  TRY_ASSIGN(files, repository.objects(net::BackupFolder::Part::kBackups));
+  std::optional<RestoreSpeed> speed;
+  net::PresenceCheck presence(repository);
+  for (const auto& [name, file] : files | std::views::reverse) {
+    const auto backup = repository.backup(name);
+    if (backup && !repository.keys().check(*backup)) {
+      list_unverified(repository, name, *backup, zone, listing);
+      continue;
+    }
+    const Result<void> present = backup ? presence.check(*backup) : std::unexpected(backup.error());
+    if (!present) {
+      if (!net::is_damage(present.error())) return present;
+      TRY(list_corrupt(repository, name, file, present.error().message(), listing));
+      continue;
+    }
+    if (!speed) speed.emplace(repository, *backup);
+    const std::chrono::seconds time = speed->time_for(*backup);
+    if (name == files.rbegin()->first && !net::is_complete(*backup)) {
+      listing.warnings += fmt::format("INCOMPLETE: the newest backup of cluster {} lacks records\n",
+                                      repository.cluster());
+    }
+    const bool replaced = std::ranges::any_of(listing.ids, [&](const std::string& id) {
+      return net::replaces(id, backup->cluster_id());
+    });
+    listing.table.add(
+        {rfc3339(backup->moment_us(), zone), grouped(backup->streams()), grouped(backup->records()),
+         human_bytes(backup->bytes()), "~" + human_duration(time),
+         repository.cluster() + (replaced ? " (replaced)" : ""), backup_state(file, *backup)});
+    json::object line = to_json(name, *backup);
+    line["restore_seconds"] = time.count();
+    line["authenticated"] = !repository.keys().empty();
+    line["replaced"] = replaced;
+    line["deleted"] = file.deleted;
+    listing.lines += json::serialize(line) + "\n";
+  }
+  return {};
+}
+
+void print_check(Terminal& terminal, ListFormat format, const net::BackupCheck& found,
+                 const net::BackupKeys& keys) {
+  if (format == ListFormat::kJson) {
+    const json::object line{
+        {"backups", found.backups},
+        {"objects", found.objects},
+        {"bytes", found.bytes},
+        {"authenticated", !keys.empty() && found.unverified.empty()},
+        {"damage", json::array(found.damage.begin(), found.damage.end())},
+        {"unverified", json::array(found.unverified.begin(), found.unverified.end())},
+        {"incomplete", json::array(found.incomplete.begin(), found.incomplete.end())}};
+    return terminal.data(json::serialize(line) + "\n");
+  }
+  for (const std::string& damage : found.damage) terminal.data("DAMAGED: " + damage + "\n");
+  for (const std::string& why : found.unverified) terminal.data("UNVERIFIED: " + why + "\n");
+  for (const std::string& lack : found.incomplete) terminal.data("INCOMPLETE: " + lack + "\n");
+  terminal.data(fmt::format("{} of {} backups can be restored ({} read)\n",
+                            found.backups - found.damage.size() - found.unverified.size(),
+                            found.backups, human_bytes(found.bytes)));
+}
+
+// kUnhealthy if the backup lacks records. Connects by itself, with `global.access`.
+Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& global,
+                                   const BackupCreateOptions& options,
+                                   const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
+  TRY_ASSIGN(keys, net::read_backup_keys(options.key_file));
+  ClientOptions access = global.access.client();
+  access.name = "logctl backup";
+  access.connect_timeout = global.timeout;
+  access.request_timeout = global.timeout;
+  net::ProgressMeter meter = meter_on(terminal, "copied");
+  const auto outcome = net::make_live_backup({.cluster = std::move(access),
+                                              .rate = options.rate.value_or(net::kBackupRate),
+                                              .meter = meter,
+                                              .stop = interrupted,
+                                              .keys = keys},
+                                             *store);
+  if (!outcome && interrupted) {
+    terminal.status("interrupted; the next 'logctl backup create' continues");
+    return ExitCode::kInterrupted;
+  }
+  TRY(outcome);
+  print_outcome(terminal, global, options.format, *outcome);
+  if (!outcome->complete()) return ExitCode::kUnhealthy;
+  if (!options.keep) return ExitCode::kOk;
+  terminal.flush();
+  net::BackupFolder repository(*store, net::cluster_name(outcome->backup.cluster_id()),
+                               {.encryption = keys});
+  const auto expired = net::expire_backups(repository, outcome->name,
+                                           std::chrono::microseconds(*options.keep).count());
+  // The exit code is about the new backup.
+  const std::string error = expired ? expired->trouble : expired.error().message();
+  if (!error.empty()) terminal.error("old backups stay for now: " + error);
+  if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));
+  return ExitCode::kOk;
+}
+
+// `ls` and `verify` need no cluster. kNotFound if there is no backup; kLocal if one is damaged, and
+// for `verify` also if one cannot be authenticated or decrypted. They trust the cluster keys of the
+// login or token in `global.access`.
+Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
+                                 const BackupListOptions& options,
+                                 const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
+  TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
+  TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
+  Listing listing;
+  std::ranges::transform(clusters, std::back_inserter(listing.ids), net::cluster_id);
+  for (const std::string& cluster : clusters) {
+    net::BackupFolder repository(*store, cluster, keys);
+    TRY(list_cluster(repository, global.zone, listing));
+  }
+  if (listing.lines.empty()) return no_backup(options.url);
+  terminal.data(options.format == ListFormat::kJson ? listing.lines
+                                                    : listing.warnings + listing.table.text());
+  return listing.damaged ? ExitCode::kLocal : ExitCode::kOk;
+}
+
+Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& global,
+                                   const BackupVerifyOptions& options,
+                                   const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
+  TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
+  net::ProgressMeter meter = meter_on(terminal, "read");
+  const auto progress = [&](const net::BackupCheck& so_far) {
+    meter.update(so_far.bytes,
+                 static_cast<double>(so_far.bytes) /
+                     static_cast<double>(std::max<std::uint64_t>(so_far.bytes_stored, 1)));
+    return check_interrupted(interrupted);
+  };
+  const auto found = net::check_backups(*store, progress, keys);
+  if (!found && interrupted) return ExitCode::kInterrupted;
+  TRY(found);
+  if (found->backups == 0) return no_backup(options.url);
+  print_check(terminal, options.format, *found, keys);
+  terminal.flush();
+  if (keys.empty()) {
+    terminal.status(
+        "warning: the backups are not authenticated, so a forged one would pass; log in, or add "
+        "--token-file or --cluster-key");
+  }
+  if (!found->unverified.empty()) {
+    terminal.status(
+        "encrypted backups need --key-file. Those of another cluster or an earlier token need "
+        "--cluster-key with the key from your own records; any other backup may be forged");
+  }
+  if (!found->damage.empty()) {
+    terminal.status(
+        "delete the damaged files, but not archived ones, and make a new backup: it copies them "
+        "again, if the cluster still has the records");
+  }
+  if (!found->damage.empty() || !found->unverified.empty()) return ExitCode::kLocal;
+  return found->incomplete.empty() ? ExitCode::kOk : ExitCode::kUnhealthy;
+}
+
+ExitCode run_backup_key(Terminal& terminal) {
+  terminal.data(net::generate_backup_key());
+  terminal.flush();
+  terminal.status(
+      "keep a copy of this key away from the nodes and the backups: without it, the backups that "
+      "it encrypts cannot be restored");
+  return ExitCode::kOk;
+}
+
+Result<ExitCode> run_backup_remove(Terminal& terminal, const BackupRemoveOptions& options,
+                                   const std::atomic<bool>& interrupted) {
+  TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
+  TRY_ASSIGN(clusters, net::BackupFolder::clusters(*store));
+  if (std::ranges::find(clusters, options.cluster) == clusters.end()) {
+    return fail(Errc::kNotFound,
+                fmt::format("{} has no backup of a cluster '{}'; 'logctl backup ls' shows the ids",
+                            options.url, options.cluster));
+  }
+  net::BackupFolder repository(*store, options.cluster);
+  if (!options.yes) {
+    TRY_ASSIGN(names, repository.backups());
+    TRY(confirm(
+        terminal,
+        fmt::format("This deletes all {} backups of cluster {}", names.size(), options.cluster),
+        options.cluster));
+  }
+  net::ProgressMeter meter = meter_on(terminal, "deleted");
+  TRY_ASSIGN(removed, net::remove_backups(repository, [&](const net::Expired& so_far, double part) {
+               meter.update(so_far.bytes, part);
+               return check_interrupted(interrupted);
+             }));
+  terminal.status(fmt::format("deleted {} backup{} ({})", removed.backups,
+                              removed.backups == 1 ? "" : "s", human_bytes(removed.bytes)));
+  return ExitCode::kOk;
+}
+
+// Returns an action that loads the credentials, but does not connect, before it calls `run`.
+template <class Options>
+Action with_access(Outcome (*run)(Terminal&, const GlobalOptions&, const Options&,
+                                  const std::atomic<bool>&),
+                   Options options) {
+  return [run, options = std::move(options)](Runtime& runtime) -> Outcome {
+    TRY(load_access(runtime));
+    return run(runtime.terminal, runtime.global, options, runtime.interrupted);
+  };
+}
+
+// Holds the arguments of one command line between declare() and prepare().
+struct BackupArguments {
+  std::string url;
+  std::string output = "table";
+  std::optional<std::string> rate;
+  std::optional<std::string> keep;
+  BackupReadKeys keys;
+  std::string cluster;
+  bool yes = false;
+
+  // Adds the verb to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the action after `app` has parsed `backup`.
+  [[nodiscard]] Result<Action> prepare(const CLI::App& backup) const;
+};
+
+void BackupArguments::declare(CLI::App& app) {
+  CLI::App* backup =
+      app.add_subcommand("backup", "Make, list, check and delete backups of the cluster");
+  backup->require_subcommand(1);
+  backup->footer(kBackupHelp);
+  const auto add_command = [&](const char* name, const char* help) {
+    CLI::App* activity = backup->add_subcommand(name, help);
+    activity
+        ->add_option("URL", url,
+                     "Where the backups are: a directory that exists, or s3://BUCKET/PATH")
+        ->required();
+    return activity;
+  };
+  CLI::App* create = add_command("create", "Copy what is new since the last backup");
+  create->add_option("--rate", rate, "Read at most so much in a second, or 'unlimited' [20MiB/s]");
+  create->add_option("--keep", keep,
+                     "Then delete the backups that are older than this, such as 30d");
+  for (CLI::App* activity :
+       {create, add_command("ls", "List the backups: when, how large, complete or not"),
+        add_command("verify", "Read every backup and check that it can be restored")}) {
+    activity->add_option("-o,--output", output, "table or json [table]");
+    activity
+        ->add_option("--key-file", keys.key_file, "File with backup keys; the first one encrypts")
+        // An unset shell variable must not turn encryption off.
+        ->check([](const std::string& path) { return path.empty() ? "it is empty" : ""; });
+    if (activity == create) continue;
+    activity
+        ->add_option("--cluster-key", keys.clusters,
+                     "Also trust backups that this public key signed; may be repeated")
+        ->allow_extra_args(false);
+  }
+  backup->add_subcommand("key", "Print a new key for encrypting backups");
+  CLI::App* remove = add_command("rm", "Delete all backups of one cluster");
+  remove->add_option("CLUSTER", cluster, "Its id, as 'logctl backup ls' shows it")->required();
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+}
+
+Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
+  TRY_ASSIGN(format, parse_list_format(output));
+  const std::string& name = backup.get_subcommands().front()->get_name();
+  if (name == "ls")
+    return with_access(run_backup_list,
+                       BackupListOptions{.url = url, .keys = keys, .format = format});
+  if (name == "verify")
+    return with_access(run_backup_verify,
+                       BackupVerifyOptions{.url = url, .keys = keys, .format = format});
+  if (name == "key") {
+    return [](Runtime& runtime) -> Outcome { return run_backup_key(runtime.terminal); };
+  }
+  if (name == "rm") {
+    const BackupRemoveOptions options{.url = url, .cluster = cluster, .yes = yes};
+    return [options](Runtime& runtime) {
+      return run_backup_remove(runtime.terminal, options, runtime.interrupted);
+    };
+  }
+  TRY_ASSIGN(bytes, rate_flag("--rate", rate));
+  BackupCreateOptions options{
+      .url = url, .key_file = keys.key_file, .rate = bytes, .keep = {}, .format = format};
+  if (keep) {
+    TRY_ASSIGN(duration, flag_value("--keep", parse_wait(*keep)));
+    options.keep = duration;
+  }
+  return with_access(run_backup_create, options);
+}
+
+class BackupCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { arguments_.declare(app); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    return arguments_.prepare(parsed);
+  }
+
+ private:
+  BackupArguments arguments_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_backup_command() { return std::make_unique<BackupCommand>(); }
+
+}  // namespace lignum::cli

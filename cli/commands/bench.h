@@ -1,0 +1,148 @@
+#pragma once
+
+// `logctl bench`: runs the measurements of cli/bench and prints them.
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cli/bench/node_load.h"
+#include "cli/bench/workload.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "raft/base/error.h"
+#include "storage/format/compression.h"
+
+namespace CLI {  // NOLINT(readability-identifier-naming): CLI11 is called so
+class App;
+}
+
+namespace lignum::cli {
+
+// The verbs `bench append`, `bench limit` and `bench read`.
+
+inline constexpr std::size_t kRepeatMax = 1000;
+
+// The workloads of a benchmark: every combination of sizes, windows and groups is measured.
+struct BenchMatrix {
+  std::vector<std::size_t> record_bytes = {100};
+  std::vector<std::size_t> in_flight = {64};
+  // For `bench limit`: files.
+  std::vector<std::size_t> groups = {1};
+  std::chrono::milliseconds duration{3000};
+  std::chrono::milliseconds warmup{300};
+  std::size_t repeat = 5;
+  std::optional<double> rate;
+  Codec compression = Codec::kNone;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct BenchAppendOptions {
+  BenchMatrix matrix;
+  // The stream to append to. It is created if it does not exist, and kept. Empty: the benchmark
+  // creates its own streams and deletes them afterwards.
+  std::optional<std::string> stream;
+  // Directory that the limit writes to.
+  std::optional<std::string> direct_dir;
+  bool baseline = true;
+  bool verify = false;
+};
+
+struct BenchBaselineOptions {
+  BenchMatrix matrix;
+  std::string directory;
+  std::size_t replicas = 1;
+  bool fresh = false;
+};
+
+struct BenchReadOptions {
+  std::string stream;
+  std::size_t repeat = 5;
+  ListFormat format = ListFormat::kTable;
+};
+
+// The flags of a BenchMatrix as text.
+struct MatrixFlags {
+  std::string sizes = "100";
+  std::string in_flight = "64";
+  std::string groups = "1";
+  // How the verb calls them: --groups or --files.
+  const char* groups_flag = "--groups";
+  std::string duration = "3s";
+  std::string warmup = "300ms";
+  std::string repeat = "5";
+  std::optional<std::string> rate;
+  std::string compression = "none";
+  std::string output = "table";
+};
+
+// The flags of `logctl bench` as text, and their conversion to options.
+struct BenchArguments {
+  MatrixFlags append_matrix;
+  BenchAppendOptions append;
+  bool no_baseline = false;
+  MatrixFlags baseline_matrix;
+  BenchBaselineOptions baseline{.directory = "."};
+  std::string replicas = "1";
+  BenchReadOptions read;
+  std::string read_repeat = "5";
+  std::string read_output = "table";
+
+  // Adds the commands to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // kInvalidArgument names the invalid flag.
+  [[nodiscard]] Result<BenchAppendOptions> append_options() const;
+  [[nodiscard]] Result<BenchBaselineOptions> baseline_options() const;
+  [[nodiscard]] Result<BenchReadOptions> read_options() const;
+};
+
+// kInvalidArgument if a workload cannot be measured: a record is too small or too large, a window
+// is empty or above kInFlightMax, there are too many groups, or the rate is not positive.
+[[nodiscard]] Result<void> check_matrix(const BenchMatrix& matrix);
+
+// The default directory of the limit: beside the node's data if that is on this machine, otherwise
+// the directory for temporary files.
+[[nodiscard]] std::string baseline_directory(const std::string& endpoint, const NodeStat& stat);
+
+[[nodiscard]] Result<ExitCode> run_bench_append(Client& client, Terminal& terminal,
+                                                const std::string& endpoint,
+                                                const BenchAppendOptions& options,
+                                                const std::atomic<bool>& interrupted);
+// Does not need a node.
+[[nodiscard]] Result<ExitCode> run_bench_baseline(Terminal& terminal,
+                                                  const BenchBaselineOptions& options,
+                                                  const std::atomic<bool>& interrupted);
+[[nodiscard]] Result<ExitCode> run_bench_read(Client& client, Terminal& terminal,
+                                              const BenchReadOptions& options,
+                                              const std::atomic<bool>& interrupted);
+
+// The results of one workload, measured on a node, on the limit, or on both.
+struct BenchCell {
+  Workload workload;
+  std::optional<Medians> append;
+  std::optional<Medians> baseline;
+  std::optional<AckVerifier::Result> verified;
+};
+
+// Returns a title, a heading, a line for each of the two, and their ratio.
+[[nodiscard]] std::string bench_table(const BenchCell& cell);
+// One line.
+[[nodiscard]] std::string bench_json(const BenchCell& cell);
+
+struct ReadReport {
+  std::string stream;
+  std::size_t runs = 0;
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+  double records_per_second = 0;
+  double megabytes_per_second = 0;
+};
+[[nodiscard]] std::string read_table(const ReadReport& report);
+[[nodiscard]] std::string read_json(const ReadReport& report);
+
+}  // namespace lignum::cli

@@ -1,0 +1,279 @@
+// `logctl login`, `logout` and `whoami`: store, remove and show the credentials of a context.
+
+#include <fmt/format.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <cstddef>
+#include <expected>
+#include <ios>
+#include <iostream>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/commands/users.h"
+#include "cli/config/cluster_access.h"
+#include "cli/config/contexts.h"
+#include "cli/config/global_flags.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "net/client/connection_string.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kLoginHelp = R"(
+Asks for the login line, tries it, stores it in the configuration file, and makes the context the
+current one. If standard input is not a terminal, the line is read from there.
+
+Examples:
+  logctl login
+  logctl login prod < ada.login
+  logctl logout prod)";
+
+struct LoginOptions {
+  std::string context;  // empty: the current one
+};
+
+struct LogoutOptions {
+  std::string context;  // empty: the current one
+};
+
+// A login line is much shorter.
+constexpr std::streamsize kTextBytesMax = 64 << 10;
+
+// While it lives, the terminal does not show what is typed.
+class EchoGuard {
+ public:
+  EchoGuard() : changed_(::tcgetattr(STDIN_FILENO, &before_) == 0) {
+    termios silent = before_;
+    silent.c_lflag &= ~static_cast<tcflag_t>(ECHO);
+    silent.c_lflag |= ECHONL;
+    if (changed_) ::tcsetattr(STDIN_FILENO, TCSANOW, &silent);
+  }
+  ~EchoGuard() {
+    if (changed_) ::tcsetattr(STDIN_FILENO, TCSANOW, &before_);
+  }
+  EchoGuard(const EchoGuard&) = delete;
+  EchoGuard& operator=(const EchoGuard&) = delete;
+
+ private:
+  termios before_{};
+  const bool changed_;
+};
+
+Result<LoginLine> ask_login(Terminal& terminal, const AccessFlags& flags) {
+  if (flags.token_file) {
+    return fail(Errc::kInvalidArgument,
+                "nobody logs in with the token: 'logctl --token-file FILE users add NAME --admin' "
+                "prints a login line");
+  }
+  if (flags.login_file) return read_login_file(*flags.login_file);
+  std::string text;
+  if (::isatty(STDIN_FILENO) == 0) {
+    text.resize(kTextBytesMax);
+    std::cin.read(text.data(), kTextBytesMax);
+    text.resize(static_cast<std::size_t>(std::cin.gcount()));
+    return parse_login_line(text);
+  }
+  terminal.ask("Paste the login line, which is not shown: ");
+  const EchoGuard silence;
+  if (std::getline(std::cin, text)) return parse_login_line(text);
+  return fail(Errc::kCancelled, "nothing was entered");
+}
+
+bool have_common(const std::vector<std::string>& left, const std::vector<std::string>& right) {
+  return std::ranges::any_of(
+      left, [&](const auto& one) { return std::ranges::find(right, one) != right.end(); });
+}
+
+// Without a name the current context is replaced, and with it a login that nobody can be shown
+// again. So it must be for the same user of the same cluster.
+Result<void> check_replaced(const std::string& name, const Context& known, const LoginLine& login) {
+  if (known.login && known.login->user != login.user) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("the current context '{}' has the login of {}; choose a name for this "
+                            "one: logctl login NAME",
+                            name, known.login->user));
+  }
+  const bool same = known.login
+                        ? have_common(known.login->cluster_keys, login.cluster_keys)
+                        : login.endpoints.empty() || have_common(known.endpoints, login.endpoints);
+  if (same) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("the current context '{}' is another cluster; choose a name for this "
+                          "one: logctl login NAME",
+                          name));
+}
+
+// The context that the words name, or the current one.
+std::string context_name(const std::string& given, const AccessFlags& flags,
+                         const Contexts& contexts) {
+  if (!given.empty()) return given;
+  if (flags.context) return *flags.context;
+  if (flags.environment_context) return *flags.environment_context;
+  return contexts.current.value_or("");
+}
+
+// What the cluster says to a login.
+struct LoginInfo {
+  // Of a user that is no administrator.
+  std::optional<std::vector<AccessRule>> rules;
+  std::vector<ClusterMember> members;
+
+  // ", administrator; 3 nodes" or ": read shop-*; 3 nodes".
+  [[nodiscard]] std::string text() const {
+    std::string rights = ", administrator";
+    if (rules) rights = rules->empty() ? ", without any right" : ": " + print_rules(*rules);
+    return fmt::format("{}; {} node{}", rights, members.size(), members.size() == 1 ? "" : "s");
+  }
+};
+
+// An error if the login is not accepted.
+Result<LoginInfo> fetch_login_info(Client& client) {
+  TRY_ASSIGN(members, client.members());
+  // Administrators see all users, others themselves.
+  TRY_ASSIGN(users, client.list_users());
+  LoginInfo info{.rules = std::nullopt, .members = std::move(members)};
+  const bool admin = users.size() != 1 || print_rules(users.front().rules) == "admin";
+  if (!admin) info.rules = std::move(users.front().rules);
+  return info;
+}
+
+Result<LoginInfo> try_access(const ClusterAccess& access, const GlobalOptions& global) {
+  ClientOptions options = access.client();
+  options.connect_timeout = global.timeout;
+  options.request_timeout = global.timeout;
+  auto client = Client::connect(std::move(options));
+  auto found = client ? fetch_login_info(**client) : std::unexpected(client.error());
+  if (found) return found;
+  return fail(found.error().code(), "not logged in: " + found.error().message());
+}
+
+// The line may be older than some nodes.
+void add_addresses(const std::vector<ClusterMember>& members, std::vector<std::string>& endpoints) {
+  for (const ClusterMember& member : members) {
+    const bool known = std::ranges::find(endpoints, member.address) != endpoints.end();
+    if (!member.address.empty() && !known) endpoints.push_back(member.address);
+  }
+}
+
+// Variables count more than the current context.
+void warn_of_variables(Terminal& terminal, const AccessFlags& flags, const std::string& name) {
+  if (flags.environment_login) {
+    terminal.status("LOGCTL_LOGIN is set, and is used instead of this login");
+  } else if (flags.environment_context && *flags.environment_context != name) {
+    terminal.status(fmt::format("LOGCTL_CONTEXT is set, so context '{}' is used instead",
+                                *flags.environment_context));
+  } else if (flags.environment_endpoints) {
+    terminal.status("LOGCTL_ENDPOINTS is set, and is used instead of the addresses of this login");
+  }
+}
+
+// Connects to the cluster to try the login. Stores nothing if that fails.
+Result<ExitCode> run_login(Terminal& terminal, const GlobalOptions& global,
+                           const std::optional<std::string>& config, const LoginOptions& options) {
+  const AccessFlags& flags = global.access_flags;
+  TRY_ASSIGN(contexts, load_contexts(config));
+  TRY_ASSIGN(login, ask_login(terminal, flags));
+  std::string name = context_name(options.context, flags, contexts);
+  if (name.empty()) name = "default";
+  Context& context = contexts.by_name[name];
+  const bool named = !options.context.empty() || flags.context;
+  if (!named && !context.endpoints.empty()) TRY(check_replaced(name, context, login));
+  if (!login.endpoints.empty()) context.endpoints = std::exchange(login.endpoints, {});
+  if (flags.endpoints) context.endpoints = *flags.endpoints;
+  if (context.endpoints.empty()) context.endpoints.emplace_back(kDefaultEndpoint);
+  const std::string user = login.user;
+  context.login = std::move(login);
+
+  ClusterAccess access;
+  access.endpoints = context.endpoints;
+  access.login = context.login;
+  TRY_ASSIGN(info, try_access(access, global));
+  if (!flags.endpoints) add_addresses(info.members, context.endpoints);
+  contexts.current = name;
+  TRY(store_contexts(config, contexts));
+  terminal.status(fmt::format("logged in as {}{}; context {}", user, info.text(), name));
+  warn_of_variables(terminal, flags, name);
+  return ExitCode::kOk;
+}
+
+// Keeps the addresses of the context.
+Result<ExitCode> run_logout(Terminal& terminal, const GlobalOptions& global,
+                            const std::optional<std::string>& config,
+                            const LogoutOptions& options) {
+  TRY_ASSIGN(contexts, load_contexts(config));
+  const std::string name = context_name(options.context, global.access_flags, contexts);
+  if (name.empty()) return fail(Errc::kNotFound, "there is no current context; name one");
+  TRY(find_context(contexts, name));
+  const std::optional<LoginLine> login = std::exchange(contexts.by_name[name].login, std::nullopt);
+  if (!login) return fail(Errc::kNotFound, fmt::format("context '{}' has no login", name));
+  TRY(store_contexts(config, contexts));
+  terminal.status(
+      fmt::format("logged out of context {}. The key is valid until an administrator "
+                  "removes it: logctl users key rm {} NUMBER",
+                  name, login->user));
+  return ExitCode::kOk;
+}
+
+Outcome run_whoami(Session& session) {
+  const ClusterAccess& access = session.global.access;
+  if (!access.identifies()) {
+    return fail(Errc::kNotFound,
+                access.source.empty()
+                    ? "you have no login for this cluster; see 'logctl login --help'"
+                    : access.source);
+  }
+  TRY_ASSIGN(info, fetch_login_info(session.client));
+  const std::string name = access.login ? access.login->user : "the cluster's token";
+  session.terminal.data(fmt::format("{}{}; {}\n", name, info.text(), access.source));
+  return ExitCode::kOk;
+}
+
+class LoginCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* login = app.add_subcommand("login", "Log in with the line that 'users add' printed");
+    login->add_option("CONTEXT", context_, "A name for the cluster [the current context]");
+    login->footer(kLoginHelp);
+    CLI::App* logout = app.add_subcommand("logout", "Remove a login from this machine");
+    logout->add_option("CONTEXT", context_, "The context [the current one]");
+    app.add_subcommand("whoami", "Show who you are for the cluster");
+  }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    if (parsed.get_name() == "whoami") {
+      return [](Runtime& runtime) { return run_with_client(runtime, run_whoami); };
+    }
+    if (parsed.get_name() == "logout") {
+      return [options = LogoutOptions{.context = context_}](Runtime& runtime) {
+        return run_logout(runtime.terminal, runtime.global, runtime.config_file, options);
+      };
+    }
+    return [options = LoginOptions{.context = context_}](Runtime& runtime) {
+      return run_login(runtime.terminal, runtime.global, runtime.config_file, options);
+    };
+  }
+
+ private:
+  std::string context_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_login_command() { return std::make_unique<LoginCommand>(); }
+
+}  // namespace lignum::cli

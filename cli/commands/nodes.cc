@@ -1,0 +1,266 @@
+// `logctl node` drains or removes a node, or changes its log level. `logctl groups` adds data
+// groups.
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "net/client/admin/cluster_view.h"
+#include "storage/io/sleep.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kNodeHelp = R"(
+Examples:
+  logctl node log-level debug           # until the node restarts
+  logctl node drain 2 --dry-run         # what would move
+  logctl node drain 2                   # waits until node 2 is empty; of two nodes, one remains
+  logctl node remove 2                  # node 2 is stopped, or lost for ever)";
+
+constexpr const char* kGroupsHelp = R"(
+A group is replicated on three nodes. With more nodes than that, more groups spread the load better:
+two or three for each node are enough. Busy shards move there by themselves: see 'logctl balance'.
+
+Examples:
+  logctl groups add 8)";
+
+struct LogLevelOptions {
+  std::string level;
+};
+
+enum class NodeChange : std::uint8_t { kDrain, kUndrain, kRemove };
+
+struct NodeChangeOptions {
+  NodeChange change = NodeChange::kDrain;
+  std::uint32_t node = 0;
+  // Only print what would move.
+  bool dry_run = false;
+};
+
+struct GroupsAddOptions {
+  std::uint32_t count = 0;
+};
+
+Outcome run_log_level(Session& session, const LogLevelOptions& options) {
+  const auto previous = session.client.set_log_level(options.level);
+  if (!previous) {
+    return explain(previous.error(),
+                   {.what = "the log level", .done = fmt::format("set to {}", options.level)});
+  }
+  session.terminal.status(fmt::format("log level is {} (was {})", options.level, *previous));
+  return ExitCode::kOk;
+}
+
+constexpr std::chrono::milliseconds kNodePollInterval{500};
+// Longer than an election timeout, after which a node counts as silent.
+constexpr std::chrono::seconds kSilence{3};
+// A drain that makes no progress for this long says what it waits for.
+constexpr std::chrono::seconds kExplainAfter{3};
+// New groups begin within a second or two. They exist in any case.
+constexpr std::chrono::seconds kStartWithin{15};
+
+void print_moves(Terminal& terminal, const std::vector<ReplicaMove>& moves) {
+  for (const ReplicaMove& move : moves) {
+    terminal.data(fmt::format("group {}: from node {} to node {}\n", move.group.value(),
+                              move.from.value(), move.to.value()));
+  }
+}
+
+// A node that has just been stopped counts as running for another moment.
+Result<void> remove_when_silent(Session& session, NodeId node) {
+  const auto end = std::chrono::steady_clock::now() + kSilence;
+  while (true) {
+    Result<void> removed = session.client.remove_node(node);
+    const bool answers = !removed && removed.error().code() == Errc::kInvalidArgument;
+    if (!answers || std::chrono::steady_clock::now() > end) return removed;
+    pause_for(kNodePollInterval);
+  }
+}
+
+void tell_drained(Terminal& terminal, std::vector<ClusterMember> members, NodeId node) {
+  std::erase_if(members, [](const ClusterMember& member) { return member.draining; });
+  if (members.size() == 1) {
+    terminal.status(
+        fmt::format("node {} now has the only copy of the records", members.front().node.value()));
+  }
+  terminal.status(
+      fmt::format("node {0} is drained: stop it, then 'logctl node remove {0}'", node.value()));
+}
+
+Outcome wait_until_drained(Session& session, NodeId node) {
+  std::optional<std::size_t> before;
+  std::set<std::string> told;
+  auto progress_at = std::chrono::steady_clock::now();
+  while (!session.interrupted) {
+    TRY_ASSIGN(members, session.client.members());
+    const std::vector<NodeView> nodes = ask_all(members, session.global.access.client());
+    const std::vector<GroupView> groups = groups_of(nodes);
+    const std::size_t left = groups_left(nodes, groups, node);
+    if (left == 0) {
+      tell_drained(session.terminal, std::move(members), node);
+      return ExitCode::kOk;
+    }
+    const auto now = std::chrono::steady_clock::now();
+    if (std::exchange(before, left) != left) {
+      session.terminal.status(fmt::format("node {}: {} group{} left to move", node.value(), left,
+                                          left == 1 ? "" : "s"));
+      progress_at = now;
+    } else if (now - progress_at >= kExplainAfter) {
+      for (const std::string& reason : wait_reasons(nodes, groups)) {
+        if (told.insert(reason).second) session.terminal.status(reason);
+      }
+    }
+    pause_for(kNodePollInterval);
+  }
+  session.terminal.status(
+      fmt::format("node {0} is not drained yet, and stays marked for it: 'logctl cluster status' "
+                  "shows what the drain waits for, 'logctl node undrain {0}' cancels it",
+                  node.value()));
+  return ExitCode::kInterrupted;
+}
+
+// True once every data group has a leader, so that streams can use all of them.
+bool all_started(const Session& session, const std::vector<ClusterMember>& members,
+                 std::uint32_t data_groups) {
+  const std::vector<GroupView> groups = groups_of(ask_all(members, session.global.access.client()));
+  const auto led = std::ranges::count_if(groups, [](const GroupView& group) {
+    return group.group != kMetaGroup && group.leader && !group.starting;
+  });
+  return static_cast<std::uint32_t>(led) >= data_groups;
+}
+
+Outcome run_node_change(Session& session, const NodeChangeOptions& options) {
+  const NodeId node(options.node);
+  const auto explained = [&](const Error& error, const char* done) {
+    return explain(error, {.what = fmt::format("node {}", options.node), .done = done});
+  };
+  if (options.dry_run) {
+    const auto moves = session.client.drain_node(node, true);
+    if (!moves) return explained(moves.error(), "drained");
+    print_moves(session.terminal, *moves);
+    if (moves->empty()) session.terminal.status("no replica has to move");
+    return ExitCode::kOk;
+  }
+  switch (options.change) {
+    case NodeChange::kDrain:
+      if (const auto moves = session.client.drain_node(node, false); !moves) {
+        return explained(moves.error(), "drained");
+      }
+      return wait_until_drained(session, node);
+    case NodeChange::kUndrain:
+      if (const auto done = session.client.undrain_node(node); !done) {
+        return explained(done.error(), "changed");
+      }
+      session.terminal.status(fmt::format("node {} gets replicas again", options.node));
+      return ExitCode::kOk;
+    case NodeChange::kRemove:
+      if (const auto removed = remove_when_silent(session, node); !removed) {
+        return explained(removed.error(), "removed");
+      }
+      session.terminal.status(
+          fmt::format("node {} is removed. Its disk still has the cluster's token: erase it, or "
+                      "rotate the token (docs/operating/access.md)",
+                      options.node));
+      return ExitCode::kOk;
+  }
+  return ExitCode::kOk;
+}
+
+Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
+  const auto groups = session.client.add_groups(options.count);
+  if (!groups) return explain(groups.error(), {.what = "groups", .done = "added"});
+  const auto end = std::chrono::steady_clock::now() + kStartWithin;
+  while (!session.interrupted && std::chrono::steady_clock::now() < end) {
+    TRY_ASSIGN(members, session.client.members());
+    if (all_started(session, members, *groups)) break;
+    pause_for(kNodePollInterval);
+  }
+  session.terminal.status(
+      fmt::format("the cluster has {} data groups now; new streams use all of them, and busy "
+                  "shards move there ('logctl balance')",
+                  *groups));
+  return ExitCode::kOk;
+}
+
+class NodesCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* node = app.add_subcommand("node", "Drain or remove a node, or change its log level");
+    node->require_subcommand(1);
+    node->footer(kNodeHelp);
+    node->add_subcommand("log-level", "Change the log level of a node until it restarts")
+        ->add_option("LEVEL", log_level_.level, "trace, debug, info, warn or error")
+        ->required();
+    for (const auto& [name, help] :
+         {std::pair("drain", "Move the replicas of a node to other nodes"),
+          std::pair("undrain", "Let a node have replicas again"),
+          std::pair("remove", "Remove a stopped node from the cluster")}) {
+      CLI::App* change = node->add_subcommand(name, help);
+      change->add_option("NODE", node_, "Its number in 'logctl cluster status'")->required();
+      if (std::string_view(name) == "undrain") continue;
+      change->add_flag("--dry-run", dry_run_, "Only print which replicas would move");
+    }
+    CLI::App* groups = app.add_subcommand("groups", "Add data groups to the cluster");
+    groups->require_subcommand(1);
+    groups->footer(kGroupsHelp);
+    groups->add_subcommand("add", "Add data groups, which then take their share of the load")
+        ->add_option("COUNT", groups_, "How many")
+        ->required();
+  }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    if (parsed.get_name() == "groups") return prepare_groups();
+    const std::string& name = parsed.get_subcommands().front()->get_name();
+    if (name == "log-level") return with_client(run_log_level, log_level_);
+    constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+    TRY_ASSIGN(number, flag_value("NODE", parse_whole_number(node_, kMost)));
+    return with_client(run_node_change,
+                       NodeChangeOptions{.change = name == "drain"     ? NodeChange::kDrain
+                                                   : name == "undrain" ? NodeChange::kUndrain
+                                                                       : NodeChange::kRemove,
+                                         .node = static_cast<std::uint32_t>(number),
+                                         .dry_run = dry_run_});
+  }
+
+ private:
+  [[nodiscard]] Result<Action> prepare_groups() const {
+    constexpr std::uint32_t kMost = 1000;
+    TRY_ASSIGN(count, flag_value("COUNT", parse_whole_number(groups_, kMost)));
+    return with_client(run_groups_add,
+                       GroupsAddOptions{.count = static_cast<std::uint32_t>(count)});
+  }
+
+  LogLevelOptions log_level_;
+  std::string node_;
+  bool dry_run_ = false;
+  std::string groups_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_nodes_command() { return std::make_unique<NodesCommand>(); }
+
+}  // namespace lignum::cli

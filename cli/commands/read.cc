@@ -1,0 +1,892 @@
+// `logctl read` and `logctl tail`: print the records of streams.
+
+#include "cli/commands/read.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "cli/config/text_file.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/record_printer.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/tail_query.h"
+#include "storage/query/condition.h"
+#include "storage/query/matching.h"
+#include "storage/query/query.h"
+#include "storage/query/lexer.h"
+#include "storage/query/unicode.h"
+#include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/pattern_tail.h"
+#include "net/client/tail/reverse_tail.h"
+#include "net/client/tail/search_hint.h"
+#include "net/client/tail/stream_selector.h"
+#include "storage/text/units.h"
+#include "storage/text/time_zone.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/format/level.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kReadHelp = R"(
+Reads up to the last record that exists now, and ends. Records of several shards are merged by
+append time; --order event-time sorts them by their own timestamps instead.
+
+Examples:
+  logctl read app                       # everything
+  logctl read app --from 1h --to 30m    # between one hour and half an hour ago
+  logctl read app/2 --from 100 -n 20    # 20 records of shard 2, from offset 100
+  logctl read app -r -n 20              # the newest 20, the newest first
+  logctl read '*' -S 1h --order event-time  # late records appear at the time of their event
+  logctl read app -g panic -C 3         # with 3 records before and after each match
+  logctl read app 'status>=500' -o json > app.ndjson
+
+--from and --to are times, or offsets with STREAM/SHARD. The record at --from is shown, the one at
+--to is not. --since and --until are always times.
+The exit code is 5 if nothing arrives for --timeout.)";
+
+constexpr const char* kTailHelp = R"(
+Examples:
+  logctl tail -f app                   # the last 10 records, then new ones
+  logctl tail -f -p warn 'app-*'       # warnings and above of several streams, merged by time
+  logctl tail -S 1h -g timeout app     # records of the last hour that match
+  logctl tail app host=web1 host=web2  # from either host
+  logctl tail app --query 'level:>=warn (timeout OR refused) -user.id:7'
+  logctl tail -f --fields '-service.*' app  # without these fields
+  logctl tail -f --cursor-file c app   # continues where it stopped
+
+Filters: FIELD=value, !=, >=, <=, > and <; or a query, as a word or with --query: words, "phrases",
+-word, AND, OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599 (docs/query.md).
+Words are looked for in the message and in all fields, msg:word only in the message.
+Levels: a name or syslog number and everything above it, or a range such as info..error.
+Times: 5m, '2 hours ago', 10:00, 'yesterday 18:00', 2026-11-23T10:00:00Z, '2026-11-23 10:00'.
+Each line begins with the time when it happened. If it was appended more than a second later, it
+ends with how much later.
+tail -f 'app-*' also follows streams that are created later.
+Exit codes: 7 if the cursor file is damaged or cannot be written, before any record is shown. 5 if
+nothing arrives for --timeout; with -f tail waits for ever.)";
+
+bool has_space(std::string_view text) {
+  while (!text.empty() && query::space_bytes(text) == 0) text.remove_prefix(1);
+  return !text.empty();
+}
+
+// host=disk is hot: everything after the operator is the value, although it has no quotes. Other
+// words are queries as they are.
+std::string match_text(const std::string& argument) {
+  constexpr std::array<std::string_view, 10> kOperators = {
+      "==", "!=", "=~", "!~", ">=", "<=", "=", ">", "<", ""};
+  const std::size_t end = std::min(argument.find_first_of("=!<>: \t\n\"'`()"), argument.size());
+  const std::string_view name = std::string_view(argument).substr(0, end);
+  const std::string_view rest = std::string_view(argument).substr(end);
+  const std::string_view found = *std::ranges::find_if(
+      kOperators, [&](std::string_view candidate) { return rest.starts_with(candidate); });
+  const bool several = std::ranges::any_of(
+      std::array<std::string_view, 3>{" OR ", " AND ", " NOT "},
+      [&](std::string_view conjunction) { return rest.find(conjunction) != std::string::npos; });
+  const std::string_view value = rest.substr(found.size());
+  const bool needs_quotes =
+      value.empty() || has_space(value) || value.find_first_of("\"'`()") != std::string_view::npos;
+  // Such as level=error msg=boom: no level has a space in it.
+  const bool pasted = name == "level";
+  if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
+    return argument;
+  }
+  std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
+  if (!query::Query::parse(argument)) return literal;
+  // Text that was pasted from a logfmt line also has its meaning as a query: path="/a b", or
+  // status=503 ms=12. Side by side, two values of one field mean either.
+  const bool is_quoted = value.starts_with('"') && value.find('"', 1) == value.size() - 1;
+  if (is_quoted && (found == "=" || found == "!=")) return fmt::format("{} {}", literal, argument);
+  const bool has_more_pairs = found == "=" && has_space(value) && value.contains('=');
+  return has_more_pairs ? fmt::format("({} OR ({}))", literal, argument) : literal;
+}
+
+// Checks a query that was made of `written`. The place of an error is left out, because it is not
+// one in the text that the user knows.
+Result<void> check(const std::string& text, std::string_view written) {
+  const auto valid = query::Query::parse(text);
+  if (valid) return {};
+  const std::string& message = valid.error().message();
+  const std::size_t colon = message.find("'): ");
+  return fail(Errc::kInvalidArgument,
+              fmt::format("'{}': {}", written,
+                          colon == std::string::npos ? message : message.substr(colon + 4)));
+}
+
+Result<std::string> pattern_text(std::string_view flag, const std::string& pattern) {
+  std::string text = "~" + query::quoted(pattern);
+  TRY(flag_value(flag, check(text, pattern)));
+  return text;
+}
+
+Result<std::string> level_text(std::string_view priority) {
+  TRY_ASSIGN(mask, flag_value("-p", parse_level_filter(priority)));
+  const auto lowest = static_cast<std::uint8_t>(std::countr_zero(mask));
+  const auto highest = static_cast<std::uint8_t>(std::bit_width(mask) - 1);
+  return fmt::format("level:{}..{}", level_name(Level{lowest}), level_name(Level{highest}));
+}
+
+}  // namespace
+
+void FilterFlags::declare(CLI::App& command) {
+  command.add_option(
+      "--query", query,
+      "Only records that match, such as 'level:>=warn (timeout OR refused) -host:web1'");
+  command.add_option("-p,--priority", priority, "This level and above, or a range: info..error");
+  command
+      .add_option("-g,--grep", grep,
+                  "Only records whose text matches this RE2 pattern, or another -g")
+      ->allow_extra_args(false);
+  command.add_option("-v,--exclude", exclude, "No records whose text matches this pattern")
+      ->allow_extra_args(false);
+}
+
+bool is_filter(std::string_view argument) {
+  return has_space(argument) || argument.find_first_of("=<>:\"'`()") != std::string_view::npos;
+}
+
+Result<std::string> query_of(const FilterFlags& arguments) {
+  std::vector<std::string> parts;
+  if (arguments.priority) {
+    TRY_ASSIGN(levels, level_text(*arguments.priority));
+    parts.push_back(std::move(levels));
+  }
+  // Side by side, so that two values of one field mean either.
+  std::string matches;
+  for (const std::string& argument : arguments.matches) {
+    const std::string text = match_text(argument);
+    const bool single = text != argument;
+    if (single) {
+      TRY(check(text, argument));
+    } else {
+      TRY(flag_value("'" + argument + "'", query::Query::parse(text)));
+    }
+    matches += single ? text + " " : "(" + text + ") ";
+  }
+  if (!matches.empty()) parts.push_back("(" + matches + ")");
+  if (arguments.query) {
+    TRY(flag_value("--query", query::Query::parse(*arguments.query)));
+    if (arguments.query->find_first_not_of(" \t\n") != std::string::npos) {
+      parts.push_back("(" + *arguments.query + ")");
+    }
+  }
+  std::vector<std::string> wanted;
+  for (const std::string& pattern : arguments.grep) {
+    TRY_ASSIGN(text, pattern_text("-g", pattern));
+    wanted.push_back(std::move(text));
+  }
+  if (!wanted.empty()) parts.push_back(fmt::format("({})", fmt::join(wanted, " OR ")));
+  for (const std::string& pattern : arguments.exclude) {
+    TRY_ASSIGN(text, pattern_text("-v", pattern));
+    parts.push_back("-" + text);
+  }
+  std::string text = fmt::format("{}", fmt::join(parts, " "));
+  TRY(query::Query::parse(text));
+  return text;
+}
+
+namespace {
+
+constexpr std::uint64_t kTailLines = 10;
+
+Result<std::uint64_t> count_of(std::string_view text) {
+  if (const auto number = parse_whole_number(text)) return *number;
+  return fail(Errc::kInvalidArgument, fmt::format("-n takes a number or 'all', not '{}'", text));
+}
+
+Result<void> split_positionals(const std::vector<std::string>& arguments, ReadOptions& options,
+                               FilterFlags& filters) {
+  for (const std::string& argument : arguments) {
+    (is_filter(argument) ? filters.matches : options.streams).push_back(argument);
+  }
+  if (options.streams.empty())
+    return fail(Errc::kInvalidArgument,
+                "name a stream before the filters; 'logctl streams ls' lists them");
+  for (const std::string& stream : options.streams) {
+    if (stream.contains('/') && options.streams.size() > 1) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("'{}' names a shard; only one can be read at a time", stream));
+    }
+  }
+  return {};
+}
+
+std::unexpected<Error> offset_without_shard(std::string_view flag) {
+  return fail(Errc::kInvalidArgument,
+              fmt::format("{}: an offset needs STREAM/SHARD, because offsets count within a shard; "
+                          "a time is written like 5m (ago) or 2026-11-23T10:00:00Z",
+                          flag));
+}
+
+// Starts with the records from `since` on.
+void start_since(TimeUs since, const ReadArguments& arguments, ReadOptions& options) {
+  options.start = {.kind = TailStart::Kind::kTime, .time = since};
+  if (arguments.by == "append") return;
+  options.event_since = since;
+  options.start.by_event_time = true;
+}
+
+// Where --from points: an offset of one shard, or a time.
+Result<void> start_at(std::string_view from, const ReadArguments& arguments, TimeUs now,
+                      ReadOptions& options) {
+  if (from == "start" || from == "end") {
+    options.start.kind = from == "end" ? TailStart::Kind::kLatest : TailStart::Kind::kEarliest;
+    return {};
+  }
+  if (const auto offset = parse_whole_number(from)) {
+    if (!options.streams.front().contains('/')) {
+      return offset_without_shard("--from");
+    }
+    options.start = {.kind = TailStart::Kind::kOffset, .offset = Offset(*offset)};
+    return {};
+  }
+  TRY_ASSIGN(time, flag_value("--from", parse_time(from, now)));
+  start_since(time, arguments, options);
+  return {};
+}
+
+// "Until now" is the end of each shard when it is asked for. A comparison of times would leave out
+// what was stamped by a clock that was ahead.
+//
+// Records of earlier events may be appended at any time later. Only a tail that follows must end.
+Result<void> end_at(TimeUs until, TimeUs now, const ReadArguments& arguments,
+                    ReadOptions& options) {
+  const bool has_since = options.start.kind == TailStart::Kind::kTime;
+  if (has_since && until < options.start.time) {
+    return fail(Errc::kInvalidArgument, "the end is before the beginning: exchange the two times");
+  }
+  if (until == now) {
+    options.follow = false;
+    return {};
+  }
+  if (options.follow || (arguments.by == "append" && until < now)) options.until = until;
+  if (arguments.by != "append") options.query += " " + until_text(until);
+  return {};
+}
+
+Result<void> resolve_end(const ReadArguments& arguments, TimeUs now, ReadOptions& options) {
+  if (arguments.until) {
+    TRY_ASSIGN(until, flag_value("--until", parse_time(*arguments.until, now)));
+    TRY(end_at(until, now, arguments, options));
+  }
+  if (!arguments.to) return {};
+  // An offset may stand beside a time: whichever comes first ends it.
+  if (const auto offset = parse_whole_number(*arguments.to)) {
+    if (!options.streams.front().contains('/')) {
+      return offset_without_shard("--to");
+    }
+    options.to_offset = *offset;
+    return {};
+  }
+  if (arguments.until) {
+    return fail(Errc::kInvalidArgument, "--to and --until both have a time; use only one");
+  }
+  TRY_ASSIGN(time, flag_value("--to", parse_time(*arguments.to, now)));
+  return end_at(time, now, arguments, options);
+}
+
+Result<void> resolve_start(const ReadArguments& arguments, TimeUs now, ReadOptions& options) {
+  options.start = {.kind = TailStart::Kind::kEarliest};
+  std::optional<std::uint64_t> lines;
+  const bool all = arguments.lines == "all";
+  if (arguments.lines && !all) {
+    TRY_ASSIGN(count, count_of(*arguments.lines));
+    lines = count;
+  }
+  if (arguments.from) {
+    TRY(start_at(*arguments.from, arguments, now, options));
+  } else if (arguments.since) {
+    TRY_ASSIGN(since, flag_value("--since", parse_time(*arguments.since, now)));
+    if (since > now && is_time_of_day(*arguments.since)) {
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("--since: it is not {0} yet; write 'yesterday {0}' for the day before",
+                      *arguments.since));
+    }
+    start_since(since, arguments, options);
+  }
+  if (!arguments.is_tail) {
+    options.count_max = lines;
+    return {};
+  }
+  if (arguments.from || arguments.since) {
+    options.last_max = lines;
+    return {};
+  }
+  if (all) return {};
+  const std::uint64_t count = lines.value_or(kTailLines);
+  options.start = count == 0 ? TailStart{.kind = TailStart::Kind::kLatest}
+                             : TailStart{.kind = TailStart::Kind::kLast, .count = count};
+  return {};
+}
+
+// The number of records around a match. `exact` wins over the flag for both sides.
+Result<std::uint64_t> context_side(std::string_view flag, const std::optional<std::string>& exact,
+                                   const std::optional<std::string>& both) {
+  if (!exact && !both) return 0;
+  return flag_value(exact ? flag : "-C",
+                    parse_whole_number(exact ? *exact : *both, ContextSize::kMax));
+}
+
+Result<void> resolve_view(const ReadArguments& arguments, ReadOptions& options) {
+  TRY_ASSIGN(after, context_side("-A", arguments.after, arguments.around));
+  TRY_ASSIGN(before, context_side("-B", arguments.before, arguments.around));
+  options.context = {.before = before, .after = after};
+  if (!options.reverse) return {};
+  if (options.follow) {
+    return fail(Errc::kInvalidArgument, "-r shows what is there now; leave out -f or -r");
+  }
+  if (options.cursor_file || options.show_cursor) {
+    return fail(Errc::kInvalidArgument, "-r has no cursor, because it reads backwards");
+  }
+  // The last N are the first N of what it prints.
+  if (options.start.kind == TailStart::Kind::kLast) {
+    options.count_max = options.start.count;
+    options.start = {.kind = TailStart::Kind::kEarliest};
+  }
+  if (options.start.kind == TailStart::Kind::kLatest) options.count_max = 0;
+  if (options.last_max) options.count_max = std::exchange(options.last_max, std::nullopt);
+  return {};
+}
+
+Result<void> resolve_order(const ReadArguments& arguments, ReadOptions& options) {
+  if (arguments.order == "append-time") return {};
+  if (arguments.order != "event-time") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--order takes append-time or event-time, not '{}'", arguments.order));
+  }
+  const auto refuse = [](std::string_view why) {
+    return fail(Errc::kInvalidArgument, fmt::format("--order event-time {}", why));
+  };
+  if (options.follow) {
+    return refuse(
+        "needs a fixed range, because an earlier event can arrive at any time; leave out -f or "
+        "--order");
+  }
+  if (options.cursor_file || options.show_cursor) {
+    return refuse("has no cursor; continue with --since or --until");
+  }
+  if (options.context.any()) return refuse("does not work with -A, -B or -C; leave out --order");
+  if (options.to_offset) return refuse("cannot end at an offset; give --to a time");
+  options.by_event_time = true;
+  if (options.start.kind == TailStart::Kind::kLast) {
+    options.last_max = options.start.count;
+    options.start = {.kind = TailStart::Kind::kEarliest};
+  }
+  return {};
+}
+
+}  // namespace
+
+void ReadArguments::declare(CLI::App& app) {
+  CLI::App& command =
+      is_tail ? *app.add_subcommand("tail",
+                                    "Show the newest records; with -f also new ones as they arrive")
+              : *app.add_subcommand("read", "Read records from the first one to the last one");
+  command
+      .add_option("STREAM", positionals,
+                  "Streams, patterns ('app-*') or one STREAM/SHARD, then filters: host=web1")
+      ->required();
+  command.add_option(
+      "-n,--lines", lines,
+      is_tail ? "Start with the last N records, or all [10]" : "Stop after N records");
+  command.add_option("-S,--since", since, "Only records from this time on");
+  command.add_option("-U,--until", until, "Only records before this time");
+  command.add_option("--by", by, "Whose time that is: event or append [event]");
+  command.add_option("--from", from,
+                     "Start at this offset (STREAM/SHARD) or time, at start or end");
+  filters.declare(command);
+  command.add_option("-A,--after", after, "Also the N records after each match");
+  command.add_option("-B,--before", before, "Also the N records before each match");
+  command.add_option("-C,--around", around, "Both");
+  command.add_flag("-r,--reverse", options.reverse, "The newest records first");
+  command.add_option("--order", order, "Order records by append-time or event-time [append-time]");
+  command.add_option("-H,--highlight", options.highlight, "Highlight what matches this pattern");
+  command.add_option("-o,--output", output,
+                     "short, short-iso, verbose, cat, raw, json, json-pretty or logfmt [short]");
+  command.add_option("--format", record_template,
+                     "%t stream %p shard %o offset %T time %k key %s value %l level %h fields");
+  command.add_option("--cursor-file", options.cursor_file,
+                     "Start after the cursor in this file, and keep the file up to date");
+  command.add_flag("--show-cursor", options.show_cursor, "Print the cursor at the end");
+  command.add_flag("--skip-gaps", options.skip_gaps,
+                   "Continue after records that are missing or unreadable");
+  command.add_option("--fields", fields,
+                     "Show only these fields: host,user.*; or hide some: -host,-user.*");
+  if (is_tail) {
+    command.add_flag("-f,--follow", follow, "Continue with new records as they arrive");
+  } else {
+    command.add_option("--to", to, "Stop before this offset (STREAM/SHARD) or time");
+  }
+  command.footer(is_tail ? kTailHelp : kReadHelp);
+}
+
+Result<ReadOptions> resolve(ReadArguments arguments, TimeUs now) {
+  if (arguments.from && arguments.since) {
+    return fail(Errc::kInvalidArgument, "--from and --since both set the start; use only one");
+  }
+  ReadOptions options = std::move(arguments.options);
+  options.follow = arguments.follow;
+  TRY(split_positionals(arguments.positionals, options, arguments.filters));
+  if (arguments.by != "event" && arguments.by != "append") {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("--by takes event or append, not '{}'", arguments.by));
+  }
+  TRY_ASSIGN(query, query_of(arguments.filters));
+  options.query = std::move(query);
+  TRY(resolve_start(arguments, now, options));
+  TRY(resolve_end(arguments, now, options));
+  TRY(resolve_view(arguments, options));
+  TRY(resolve_order(arguments, options));
+  TRY_ASSIGN(format, parse_output_format(arguments.output));
+  options.print.format = format;
+  if (arguments.record_template) {
+    TRY(flag_value("--format", check_template(*arguments.record_template)));
+  }
+  options.print.record_template = arguments.record_template;
+  if (arguments.fields) {
+    TRY_ASSIGN(fields, flag_value("--fields", FieldChoice::parse(*arguments.fields)));
+    options.print.fields = std::move(fields);
+  }
+  return options;
+}
+
+namespace {
+
+// Messages about what a read did not return.
+
+std::string_view advice(Errc code) {
+  if (code == Errc::kNotFound) {
+    return "; 'logctl streams ls' lists the streams, and --query WORD searches for a word";
+  }
+  if (code == Errc::kTrimmed) return "; continue after the gap with --skip-gaps";
+  if (code == Errc::kTimeout) return "; wait longer with --timeout";
+  if (code == Errc::kCorrupt || code == Errc::kIo) {
+    return "; continue after the unreadable records with --skip-gaps, or with --from OFFSET of "
+           "STREAM/SHARD";
+  }
+  return "";
+}
+
+}  // namespace
+
+std::string gap_text(const Gap& gap) {
+  return fmt::format("-- {} records of {}/{} {} ({} to {}): {} --", gap.to - gap.from, gap.stream,
+                     gap.shard.value(),
+                     gap.reason == Errc::kTrimmed ? "are gone" : "are unreadable", gap.from.value(),
+                     gap.to.value() - 1, errc_name(gap.reason));
+}
+
+Error with_advice(const Error& error) {
+  return {error.code(), error.message() + std::string(advice(error.code()))};
+}
+
+namespace {
+
+// How often an idle tail looks whether it was interrupted.
+constexpr std::chrono::milliseconds kTailWait{200};
+constexpr std::chrono::seconds kCursorEvery{1};
+// A steady stream never idles: how long a record waits for others before it is written.
+constexpr std::chrono::milliseconds kFlushEvery{100};
+
+class Reader {
+ public:
+  Reader(Session& session, const ReadOptions& options, query::Query wanted)
+      : session_(session),
+        options_(options),
+        query_(std::move(wanted)),
+        asked_(query_.asked_fields()),
+        context_(options.context) {
+    // The library finds the last N records. But what surrounds a match, and the last N since a time
+    // or an offset, are known only when all is read. Their text is kept here until then.
+    const bool counted = options.start.kind == TailStart::Kind::kLast && options.context.any();
+    keep_last_ = counted || options.last_max.has_value();
+    keep_max_ = options.last_max.value_or(options.start.count);
+  }
+
+  Outcome run() {
+    TRY_ASSIGN(wanted, tail_options());
+    if (wanted.streams.empty()) {
+      keep_last_ = false;
+    } else if (keep_last_ && options_.follow) {
+      TRY(find_ends(wanted));
+    }
+    where_ = {.streams = wanted.streams, .shard = wanted.shard};
+    auto opened = open(std::move(wanted));
+    if (!opened) return std::unexpected(explain(opened.error()));
+    const std::unique_ptr<Tail> tail = std::move(*opened);
+    Outcome outcome = follow(*tail);
+    if (keep_last_) release_kept();
+    TRY(save_cursor(*tail));
+    session_.terminal.flush();
+    if (outcome == ExitCode::kOk) give_hint();
+    if (options_.show_cursor) session_.terminal.status("cursor: " + cursor(*tail));
+    return outcome;
+  }
+
+ private:
+  Result<TailOptions> tail_options() {
+    TailOptions wanted{.start = options_.start,
+                       .follow = options_.follow,
+                       .until = options_.until,
+                       .skip_gaps = options_.skip_gaps};
+    ChosenStreams chosen;
+    if (has_pattern(options_.streams)) {
+      auto found = chosen_streams(session_.client, options_.streams);
+      if (!found) return std::unexpected(with_advice(found.error()));
+      chosen = std::move(*found);
+    }
+    if (follows_pattern()) {
+      for (const auto& [name, id] : chosen) wanted.streams.push_back(name);
+    } else if (const auto named = choose_streams(session_.client, options_.streams, wanted);
+               !named) {
+      return std::unexpected(with_advice(named.error()));
+    }
+    if (keep_last_ && !options_.last_max) wanted.start = {.kind = TailStart::Kind::kEarliest};
+    std::optional<std::string> cursor;
+    if (options_.cursor_file) {
+      TRY(check_cursor_writable(*options_.cursor_file));
+      TRY_ASSIGN(saved, load_cursor(*options_.cursor_file));
+      cursor = std::move(saved);
+    }
+    if (cursor) {
+      TRY_ASSIGN(begins, net::parse_cursor(*cursor));
+      begins_ = std::move(begins);
+      wanted.start = {.kind = TailStart::Kind::kCursor, .cursor = *cursor};
+      // A pattern stands for other streams by now.
+      if (has_pattern(options_.streams)) wanted.start = start_after(*cursor, chosen);
+      keep_last_ = false;
+      resumed_ = true;
+    } else if (options_.event_since) {
+      TRY_ASSIGN(later,
+                 query::Query::parse(options_.query + " " + since_text(*options_.event_since)));
+      query_ = std::move(later);
+    }
+    // What surrounds a match does not match itself.
+    if (!options_.context.any()) apply_query(query_, wanted);
+    return wanted;
+  }
+
+  [[nodiscard]] bool follows_pattern() const {
+    return options_.follow && has_pattern(options_.streams);
+  }
+
+  Result<std::unique_ptr<Tail>> open(TailOptions wanted) {
+    if (options_.by_event_time) return tail_by_event_time(std::move(wanted));
+    if (options_.reverse) return tail_backwards(std::move(wanted));
+    if (!follows_pattern()) return session_.client.tail(std::move(wanted));
+    return PatternTail::open(session_.client, options_.streams, std::move(wanted),
+                             [this](std::string_view line) { session_.terminal.status(line); });
+  }
+
+  // The last N records are read from the newest one, and printed in reverse.
+  Result<std::unique_ptr<Tail>> tail_by_event_time(TailOptions wanted) {
+    const std::chrono::microseconds now = std::chrono::duration_cast<std::chrono::microseconds>(
+        std::chrono::system_clock::now().time_since_epoch());
+    return EventTimeTail::open(session_.client, std::move(wanted),
+                               {.newest_first = options_.reverse || keep_last_,
+                                .limit = keep_last_ ? options_.last_max : options_.count_max},
+                               now.count());
+  }
+
+  Result<std::unique_ptr<Tail>> tail_backwards(TailOptions wanted) {
+    TRY_ASSIGN(oldest, first_creation(session_.client, wanted.streams));
+    ReverseTail::Range range;
+    if (options_.start.kind == TailStart::Kind::kTime) range.since = options_.start.time;
+    if (options_.start.kind == TailStart::Kind::kOffset) range.from = options_.start.offset;
+    if (options_.to_offset) range.to = Offset(*options_.to_offset);
+    return std::make_unique<ReverseTail>(session_.client, std::move(wanted), range, oldest);
+  }
+
+  // Where the shards end now. A tail that follows never ends, and a busy one never idles: only this
+  // tells where what was there ends and what is new begins.
+  Result<void> find_ends(TailOptions wanted) {
+    wanted.start = {.kind = TailStart::Kind::kLatest};
+    wanted.follow = false;
+    const auto opened = session_.client.tail(std::move(wanted));
+    if (!opened) return std::unexpected(explain(opened.error()));
+    TRY_ASSIGN(ends, net::parse_cursor((*opened)->cursor()));
+    ends_ = std::move(ends);
+    return {};
+  }
+
+  [[nodiscard]] bool is_new(const ReadRecord& record) const {
+    const auto end = ends_.find({.stream = record.stream_id, .shard = record.shard});
+    return end != ends_.end() && record.offset >= end->second.offset;
+  }
+
+  // All that was there at the start has been handed out. Never so where the tail does not follow.
+  [[nodiscard]] bool caught_up(const Tail& tail) const {
+    const auto positions = net::parse_cursor(tail.cursor());
+    return positions && !ends_.empty() && std::ranges::all_of(ends_, [&](const auto& end) {
+             const auto position = positions->find(end.first);
+             return position == positions->end() || position->second.offset >= end.second.offset;
+           });
+  }
+
+  Outcome follow(Tail& tail) {
+    while (!session_.interrupted.load()) {
+      // What was printed is shown as soon as nothing else has arrived.
+      const bool hidden = std::exchange(hidden_, false);
+      auto item = tail.next(hidden ? std::chrono::milliseconds(0) : kTailWait);
+      if (!item) return std::unexpected(explain(item.error()));
+      if (std::holds_alternative<Tail::End>(*item)) return ExitCode::kOk;
+      if (const auto* gap = std::get_if<Gap>(&*item)) {
+        session_.terminal.status(gap_text(*gap));
+      } else if (const auto* record = std::get_if<ReadRecord>(&*item)) {
+        if (keep_last_ && is_new(*record) && caught_up(tail)) release_kept();
+        if (show(*record)) return ExitCode::kOk;
+      } else {
+        TRY(rest(tail, std::get<Tail::Idle>(*item), hidden));
+      }
+      TRY(keep_up(tail));
+    }
+    return ExitCode::kInterrupted;
+  }
+
+  [[nodiscard]] Error explain(const Error& error) const {
+    std::string text = with_advice(error).message();
+    if (error.code() == Errc::kOffsetOutOfRange && !resumed_) {
+      text += "; 'logctl tail -f' without --from waits for new records";
+    }
+    if (error.code() == Errc::kOtherHistory) {
+      text += "; read again with --from";
+      if (options_.cursor_file) text += fmt::format(", or delete '{}'", *options_.cursor_file);
+    }
+    const bool never_there =
+        error.code() == Errc::kNotFound || error.code() == Errc::kOffsetOutOfRange;
+    if (resumed_ && options_.cursor_file && (never_there || error.code() == Errc::kTrimmed)) {
+      text += fmt::format(" (started with the cursor in '{}'{})", *options_.cursor_file,
+                          never_there ? "; remove that file to start again" : "");
+    }
+    return {error.code(), std::move(text)};
+  }
+
+  // True when enough was shown.
+  bool show(const ReadRecord& record) {
+    const std::uint64_t next = record.offset.value() + 1;
+    const auto end = options_.reverse ? std::nullopt : options_.to_offset;
+    if (end && next > *end) return true;
+    // The cursor is to end where the output does.
+    const bool last = end && next == *end;
+    if (last) end_after_ = record.append_time;
+    // Behind the last match that was asked for, others only surround it.
+    const bool matches = !enough() && (!options_.context.any() || query_.matches(record));
+    if (!matches && !options_.context.any()) return last;
+    std::erase_if(asked_, [&](const query::AskedField& field) {
+      return query::value_of(field.name, record).has_value();
+    });
+    std::string text = print_record(record, options_.print);
+    if (matches) {
+      take(context_.on_match(text));
+    } else if (const auto chunk = context_.on_other(std::move(text))) {
+      if (!keep_last_) {
+        session_.terminal.data(chunk->text);
+        hidden_ = true;
+      } else if (!kept_.empty()) {
+        kept_.back().text += chunk->text;
+      }
+    }
+    return last || (enough() && !context_.continues());
+  }
+
+  // Says once why nothing was found, or that what the query excludes does not exist.
+  void give_hint() {
+    std::vector<query::AskedField> asked = std::exchange(asked_, {});
+    if (shown_ > 0) {
+      std::erase_if(asked, [](const query::AskedField& field) { return !field.excluded; });
+    }
+    const auto hint = search_hint(session_.client, where_, std::move(asked));
+    if (hint) session_.terminal.status(*hint);
+  }
+
+  [[nodiscard]] bool enough() const { return options_.count_max && shown_ >= *options_.count_max; }
+
+  // Prints a match with what stands before it, or keeps it.
+  void take(ContextLines::Chunk match) {
+    if (!keep_last_) return print(match);
+    kept_.push_back(std::move(match));
+    if (kept_.size() > keep_max_) kept_.pop_front();
+  }
+
+  void print(const ContextLines::Chunk& match) {
+    const OutputFormat format = options_.print.format;
+    const bool for_programs =
+        !options_.print.record_template &&
+        (format == OutputFormat::kJson || format == OutputFormat::kJsonPretty ||
+         format == OutputFormat::kLogfmt);
+    if (match.after_a_break && shown_ > 0 && !for_programs) session_.terminal.data("--\n");
+    if (match.is_cut) {
+      session_.terminal.status(fmt::format("-- the records before the next match are cut to {} --",
+                                           exact_size(ContextLines::kBytesMax)));
+    }
+    session_.terminal.data(match.text);
+    hidden_ = true;
+    ++shown_;
+  }
+
+  void release_kept() {
+    if (options_.by_event_time) std::ranges::reverse(kept_);
+    for (const ContextLines::Chunk& match : kept_) print(match);
+    kept_.clear();
+    keep_last_ = false;
+  }
+
+  // `shortly`: the tail has not waited for anything.
+  Result<void> rest(Tail& tail, const Tail::Idle& idle, bool shortly) {
+    // What was kept back is the last there is; else the tail only waits in the midst of it.
+    if (keep_last_ && caught_up(tail)) release_kept();
+    session_.terminal.flush();
+    if (idle.stalled && !stall_told_) {
+      session_.terminal.status(fmt::format("-- waiting: {} --", idle.stalled->describe()));
+    }
+    stall_told_ = idle.stalled.has_value();
+    if (!shortly && !stall_told_) give_hint();
+    return shortly ? Result<void>() : save_cursor(tail);
+  }
+
+  Result<void> keep_up(Tail& tail) {
+    const auto now = std::chrono::steady_clock::now();
+    if (now - flushed_at_ >= kFlushEvery) {
+      flushed_at_ = now;
+      session_.terminal.flush();
+    }
+    if (now - saved_at_ < kCursorEvery) return {};
+    return save_cursor(tail);
+  }
+
+  // Resumes after the last record that was shown or left out. The tail itself may have gone on far
+  // behind to_offset: it looks for a record that passes its filter.
+  [[nodiscard]] std::string cursor(const Tail& tail) const {
+    std::string text = tail.cursor();
+    if (!options_.to_offset) return text;
+    auto positions = net::parse_cursor(text);
+    if (!positions) return text;
+    for (auto& [shard, next] : *positions) {
+      // A read that begins behind its end does not go back.
+      const auto begin = begins_.find(shard);
+      const net::TailPlace first =
+          begin == begins_.end() ? net::TailPlace{.offset = options_.start.offset} : begin->second;
+      const net::TailPlace end{.offset = Offset(*options_.to_offset), .after = end_after_};
+      const net::TailPlace& last = first.offset < end.offset ? end : first;
+      if (last.offset < next.offset) next = last;
+    }
+    return net::format_cursor(*positions);
+  }
+
+  // After the output it stands for is where it cannot be lost: else both a loss of power and the
+  // next read would leave it out.
+  Result<void> save_cursor(Tail& tail) {
+    if (!options_.cursor_file || keep_last_) return {};
+    saved_at_ = std::chrono::steady_clock::now();
+    std::string position = cursor(tail);
+    if (position.empty() || position == saved_) return {};
+    session_.terminal.sync();
+    TRY(store_cursor(*options_.cursor_file, position));
+    saved_ = std::move(position);
+    return {};
+  }
+
+  Session& session_;
+  const ReadOptions& options_;
+  query::Query query_;
+  // The fields of the query that no record had so far.
+  std::vector<query::AskedField> asked_;
+  // Only the streams and the shard.
+  TailOptions where_;
+  bool keep_last_ = false;
+  std::uint64_t keep_max_ = 0;
+  // Of a tail that keeps and follows: the shards' ends when it began.
+  net::TailPositions ends_;
+  // Begins after a cursor: this one.
+  net::TailPositions begins_;
+  // Append time of the record before to_offset, once it was read.
+  std::optional<TimeUs> end_after_;
+  bool resumed_ = false;
+  // The terminal has output that is not flushed.
+  bool hidden_ = false;
+  bool stall_told_ = false;
+  std::uint64_t shown_ = 0;
+  ContextLines context_;
+  std::deque<ContextLines::Chunk> kept_;
+  std::string saved_;
+  std::chrono::steady_clock::time_point saved_at_;
+  std::chrono::steady_clock::time_point flushed_at_;
+};
+
+}  // namespace
+
+Outcome run_read(Session& session, const ReadOptions& options) {
+  ReadOptions adapted = options;
+  adapted.print.color = session.terminal.color();
+  adapted.print.zone = session.global.zone;
+  if (session.terminal.data_is_tty()) adapted.print.escaping = Escaping::kVisible;
+  TRY_ASSIGN(wanted, query::Query::parse(options.query));
+  std::vector<query::Condition> highlights = wanted.highlights();
+  if (options.highlight) {
+    auto pattern = query::Condition::pattern(*options.highlight);
+    if (!pattern) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("'{}' is not a regular expression: {}", *options.highlight,
+                              pattern.error().message()));
+    }
+    highlights = {*std::move(pattern)};
+  }
+  if (adapted.print.color && !highlights.empty()) {
+    adapted.print.decorate = make_highlighter(std::move(highlights));
+  }
+  if (options.count_max == 0) return ExitCode::kOk;
+  Reader reader(session, adapted, std::move(wanted));
+  return reader.run();
+}
+
+namespace {
+
+class ReadCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    read_.declare(app);
+    tail_.is_tail = true;
+    tail_.declare(app);
+  }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+    TRY_ASSIGN(options, resolve(parsed.get_name() == "tail" ? tail_ : read_, now));
+    return with_client(run_read, std::move(options));
+  }
+
+ private:
+  ReadArguments read_;
+  ReadArguments tail_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_read_command() { return std::make_unique<ReadCommand>(); }
+
+}  // namespace lignum::cli

@@ -1,0 +1,643 @@
+// `logctl streams`: creates, lists, describes, changes, trims and deletes streams.
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "net/client/tail/tail_cursor.h"
+#include "net/client/tail/stream_selector.h"
+#include "storage/text/units.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kStreamsHelp = R"(
+A stream is a named log. It consists of shards; records with the same key are in one shard and keep
+their order.
+
+Examples:
+  logctl streams create app --shards 8 --retention 30d
+  logctl streams ls -o json
+  logctl streams describe app           # groups, offsets and sizes of its shards
+  logctl streams set app --retention 1d
+  logctl streams trim app --before 2h   # deletes the records older than two hours
+  logctl streams delete app)";
+
+constexpr const char* kStreamsCreateHelp = R"(
+Example:
+  logctl streams create app --shards 8 --retention 30d --retention-bytes 100GiB
+
+The oldest records are deleted when they are older than --retention, or when the stream is larger
+than --retention-bytes.
+If the stream exists with the same settings, create succeeds. If it has other settings, the exit
+code is 6; change them with 'logctl streams set'.)";
+
+constexpr const char* kStreamsSetHelp = R"(
+Changes only the settings that you write. Records that the new settings do not keep are deleted for
+good within seconds. The number of shards cannot change.
+
+Examples:
+  logctl streams set app --retention 1d
+  logctl streams set app --retention forever --retention-bytes 10GiB)";
+
+constexpr const char* kStreamsTrimHelp = R"(
+Deletes the oldest records for good: those appended before a time, or those of one shard below an
+offset. Shows how many, and asks for the stream's name. If standard input is not a terminal, --yes
+is needed.
+
+Examples:
+  logctl streams trim app --before 7d --dry-run
+  logctl streams trim app --before 2026-11-23T10:00:00Z
+  logctl streams trim app/0 --before 1000 --yes
+
+An offset above the end of the shard is refused (exit code 6). An offset at its start or below
+deletes nothing.)";
+
+constexpr const char* kStreamsDeleteHelp = R"(
+Deletes a stream and its records for good. Asks for the stream's name. If standard input is not a
+terminal, --yes is needed.
+
+Example:
+  logctl streams delete app --yes)";
+
+struct StreamsCreateOptions {
+  std::string stream;
+  StreamOptions settings;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsListOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsDescribeOptions {
+  std::string stream;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsSetOptions {
+  std::string stream;
+  StreamChanges changes;
+  ListFormat format = ListFormat::kTable;
+};
+
+struct StreamsTrimOptions {
+  std::string stream;        // or STREAM/SHARD
+  std::uint64_t before = 0;  // an offset; used if there is no time
+  std::optional<TimeUs> before_time = std::nullopt;
+  bool yes = false;
+  bool dry_run = false;
+};
+
+struct StreamsDeleteOptions {
+  std::string stream;
+  bool yes = false;
+  bool dry_run = false;
+};
+
+namespace json = boost::json;
+using std::chrono::milliseconds;
+
+std::string retention_text(const StreamDescription& stream) {
+  std::string text = stream.retention ? human_duration(*stream.retention) : "for ever";
+  if (stream.retention_bytes) text += ", " + human_bytes(*stream.retention_bytes);
+  return text;
+}
+
+// What concerns all shards is asked of the stream.
+Result<void> refuse_shard(const std::string& name) {
+  const std::size_t slash = name.find('/');
+  if (slash == std::string::npos) return {};
+  return fail(Errc::kInvalidArgument, fmt::format("'{}': name the stream without its shard: {}",
+                                                  name, name.substr(0, slash)));
+}
+
+std::string describe_delete(const StreamDescription& stream) {
+  std::uint64_t records = 0;
+  std::vector<std::uint32_t> silent;
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) silent.push_back(shard.number.value());
+    records += shard.next - shard.start;
+  }
+  const std::string start = fmt::format("Deleting stream {} deletes ", stream.name);
+  if (silent.empty()) {
+    return start + fmt::format("its {} record{} for good", records, records == 1 ? "" : "s");
+  }
+  return start + fmt::format(
+                     "all its records for good; their number is unknown, because shard{} {} cannot "
+                     "be reached now",
+                     silent.size() == 1 ? "" : "s", fmt::join(silent, ", "));
+}
+
+// As the flags take them, without loss.
+std::string retention_flag(milliseconds retention) {
+  if (retention.count() < 0) return "forever";
+  std::string text = human_duration(retention);
+  const auto again = parse_duration(text);
+  return again && *again == retention ? text : fmt::format("{}ms", retention.count());
+}
+std::string bytes_flag(std::int64_t bytes) {
+  if (bytes < 0) return "unlimited";
+  std::string_view unit = "B";
+  for (const std::string_view next : {"KiB", "MiB", "GiB"}) {
+    if (bytes % 1024 != 0) break;
+    bytes /= 1024;
+    unit = next;
+  }
+  return fmt::format("{}{}", bytes, unit);
+}
+
+// Says which settings a stream has otherwise, and what changes them.
+Error explain_conflict(Client& client, const StreamsCreateOptions& options, const Error& error) {
+  const auto known = client.describe_stream(options.stream);
+  if (!known) return error;
+  const StreamOptions& wanted = options.settings;
+  const StreamDescription& stream = *known;
+  std::vector<std::string> differ;
+  std::string changes;
+  if (wanted.shards && *wanted.shards != stream.shards.size()) {
+    differ.push_back(fmt::format("{} shards, not {} (their number is fixed)", stream.shards.size(),
+                                 *wanted.shards));
+  }
+  const std::string retention = retention_flag(stream.retention.value_or(milliseconds(-1)));
+  if (wanted.retention && retention_flag(*wanted.retention) != retention) {
+    const std::string asked = retention_flag(*wanted.retention);
+    differ.push_back(fmt::format("retention {}, not {}", retention, asked));
+    changes += " --retention " + asked;
+  }
+  const std::string bytes =
+      bytes_flag(stream.retention_bytes ? static_cast<std::int64_t>(*stream.retention_bytes) : -1);
+  if (wanted.retention_bytes && bytes_flag(*wanted.retention_bytes) != bytes) {
+    const std::string asked = bytes_flag(*wanted.retention_bytes);
+    differ.push_back(fmt::format("retention-bytes {}, not {}", bytes, asked));
+    changes += " --retention-bytes " + asked;
+  }
+  if (differ.empty()) return error;
+  std::string text =
+      fmt::format("stream '{}' exists with {}", options.stream, fmt::join(differ, " and "));
+  if (!changes.empty()) {
+    text += fmt::format("; change it with 'logctl streams set {}{}'", options.stream, changes);
+  }
+  return {error.code(), std::move(text)};
+}
+
+void tell(Session& session, const StreamDescription& stream, ListFormat format) {
+  if (format == ListFormat::kJson) {
+    session.terminal.data(json::serialize(json_stream(stream)) + "\n");
+    return;
+  }
+  session.terminal.status(fmt::format("stream {}: {} shard{}, kept {}", stream.name,
+                                      stream.shards.size(), stream.shards.size() == 1 ? "" : "s",
+                                      retention_text(stream)));
+}
+
+struct StreamSize {
+  std::uint64_t records = 0;
+  std::uint64_t bytes = 0;
+};
+
+// Empty if a shard cannot be reached, or the user may not know.
+std::optional<StreamSize> size_of(const StreamDescription& stream) {
+  StreamSize size;
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) return std::nullopt;
+    size.records += shard.next - shard.start;
+    size.bytes += shard.bytes;
+  }
+  return size;
+}
+
+Outcome run_streams_create(Session& session, const StreamsCreateOptions& options) {
+  const auto made = session.client.create_stream(options.stream, options.settings);
+  if (!made && made.error().code() == Errc::kAlreadyExists) {
+    return std::unexpected(explain_conflict(session.client, options, made.error()));
+  }
+  if (!made) {
+    return explain(made.error(),
+                   {.what = fmt::format("stream '{}'", options.stream), .done = "made"});
+  }
+  const StreamDescription& stream = *made;
+  tell(session, stream, options.format);
+  return ExitCode::kOk;
+}
+
+Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
+  TRY(refuse_shard(options.stream));
+  const auto changed = session.client.change_stream(options.stream, options.changes);
+  if (!changed) {
+    return explain(changed.error(),
+                   {.what = fmt::format("stream '{}'", options.stream), .done = "changed"});
+  }
+  tell(session, *changed, options.format);
+  return ExitCode::kOk;
+}
+
+Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
+  TRY_ASSIGN(streams, session.client.list_streams());
+  Table table({"STREAM", "SHARDS", "RECORDS", "SIZE", "RETENTION", "CREATED"});
+  if (!streams.empty() && streams.front().unconfirmed) {
+    session.terminal.status(
+        "this list may be out of date: the node cannot reach a leader of group 0; see 'logctl "
+        "cluster status'");
+  }
+  session.client.measure_streams(streams);
+  for (const StreamDescription& stream : streams) {
+    const std::optional<StreamSize> size = size_of(stream);
+    if (options.format == ListFormat::kJson) {
+      json::object out = json_stream(stream);
+      if (size) out.insert({{"records", size->records}, {"bytes", size->bytes}});
+      session.terminal.data(json::serialize(out) + "\n");
+    } else {
+      table.add({stream.name, std::to_string(stream.shards.size()),
+                 size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
+                 retention_text(stream), short_time(stream.created, session.global.zone)});
+    }
+  }
+  if (options.format == ListFormat::kJson) return ExitCode::kOk;
+  if (streams.empty()) {
+    session.terminal.status("no streams yet; create one with 'logctl streams create NAME'");
+  } else {
+    session.terminal.data(table.text());
+  }
+  return ExitCode::kOk;
+}
+
+Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& options) {
+  TRY(refuse_shard(options.stream));
+  TRY_ASSIGN(stream, session.client.describe_stream(options.stream));
+  if (options.format == ListFormat::kJson) {
+    json::object out = json_stream(stream);
+    json::array shards;
+    for (const auto& shard : stream.shards) shards.push_back(json_shard(shard));
+    out["shards"] = std::move(shards);
+    session.terminal.data(json::serialize(out) + "\n");
+    return ExitCode::kOk;
+  }
+  session.terminal.data(fmt::format("{} (id {}), kept {}, created {}\n", stream.name,
+                                    stream.id.value(), retention_text(stream),
+                                    short_time(stream.created, session.global.zone)));
+  for (const auto& [name, value] : stream.config) {
+    session.terminal.data(fmt::format("  {}={}\n", name, value));
+  }
+  Table table({"SHARD", "GROUP", "START", "NEXT", "RECORDS", "SIZE", "PRODUCERS", "LAST APPEND"});
+  for (const auto& shard : stream.shards) {
+    if (shard.unavailable) {
+      table.add({std::to_string(shard.number.value()), std::to_string(shard.group.value()),
+                 shard.unavailable->describe()});
+      continue;
+    }
+    table.add({std::to_string(shard.number.value()), std::to_string(shard.group.value()),
+               std::to_string(shard.start.value()), std::to_string(shard.next.value()),
+               std::to_string(shard.next - shard.start), human_bytes(shard.bytes),
+               std::to_string(shard.producers),
+               shard.last_append == 0 ? "-" : short_time(shard.last_append, session.global.zone)});
+  }
+  session.terminal.data(table.text());
+  return ExitCode::kOk;
+}
+
+Outcome run_streams_delete(Session& session, const StreamsDeleteOptions& options) {
+  TRY(refuse_shard(options.stream));
+  TRY_ASSIGN(stream, session.client.describe_stream(options.stream));
+  const std::string what = describe_delete(stream);
+  if (options.dry_run) {
+    session.terminal.status(what + " (not done: --dry-run)");
+    return ExitCode::kOk;
+  }
+  if (!options.yes) TRY(confirm(session.terminal, what, stream.name));
+  if (const auto deleted = session.client.delete_stream(options.stream); !deleted) {
+    return explain(deleted.error(),
+                   {.what = fmt::format("stream '{}'", stream.name),
+                    .done = "deleted",
+                    .advice = fmt::format("see with 'logctl streams describe {}'", stream.name)});
+  }
+  session.terminal.status(fmt::format("stream {} is deleted", stream.name));
+  return ExitCode::kOk;
+}
+
+// What goes from one shard: [start, before) of [start, next).
+struct Cut {
+  ShardNumber shard;
+  Offset start;
+  Offset next;
+  Offset before;
+};
+
+std::string records(std::uint64_t count) {
+  return fmt::format("{} record{}", count, count == 1 ? "" : "s");
+}
+
+// The shards that the command names, each cut nowhere yet.
+Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardName& name) {
+  std::vector<Cut> cuts;
+  for (const StreamDescription::Shard& shard : stream.shards) {
+    if (name.shard && *name.shard != shard.number) continue;
+    if (shard.unavailable) {
+      if (name.shard) return std::unexpected(*shard.unavailable);
+      return fail(shard.unavailable->code(),
+                  fmt::format("shard {} cannot be reached: {}; nothing is deleted. Trim the others "
+                              "one by one, as {}/0",
+                              shard.number.value(), shard.unavailable->message(), stream.name));
+    }
+    cuts.push_back(
+        {.shard = shard.number, .start = shard.start, .next = shard.next, .before = shard.start});
+  }
+  if (cuts.empty() && name.shard) {
+    return fail(Errc::kNotFound,
+                fmt::format("stream {} has no shard {}; 'logctl streams describe {}' lists its "
+                            "shards",
+                            stream.name, name.shard->value(), stream.name));
+  }
+  return cuts;
+}
+
+// An offset above the end is a slip (a zero too many), and would delete everything.
+Result<void> cut_at_offset(const StreamsTrimOptions& options, Cut& cut) {
+  if (options.before > cut.next.value()) {
+    return fail(Errc::kOffsetOutOfRange,
+                fmt::format("--before: offset {} is above the end of {}, {}; nothing is deleted",
+                            options.before, options.stream, cut.next.value()) +
+                    (cut.start == cut.next
+                         ? std::string(". It holds no records")
+                         : fmt::format(". --before {} deletes everything", cut.next.value())));
+  }
+  cut.before = std::max(cut.start, Offset(options.before));
+  return {};
+}
+
+// Each shard begins with its first record from `time` on. A tail that begins there knows the
+// places.
+Result<void> cut_at_time(Session& session, const ShardName& name, TimeUs time,
+                         std::vector<Cut>& cuts) {
+  TRY_ASSIGN(tail, session.client.tail({.streams = {name.stream},
+                                        .shard = name.shard,
+                                        .start = {.kind = TailStart::Kind::kTime, .time = time}}));
+  TRY_ASSIGN(positions, net::parse_cursor(tail->cursor()));
+  for (const auto& [key, position] : positions) {
+    const auto cut = std::ranges::find(cuts, key.shard, &Cut::shard);
+    if (cut != cuts.end()) cut->before = std::clamp(position.offset, cut->start, cut->next);
+  }
+  return {};
+}
+
+std::string describe(const StreamsTrimOptions& options, const std::vector<Cut>& cuts) {
+  std::uint64_t count = 0;
+  std::uint64_t all = 0;
+  for (const Cut& cut : cuts) {
+    count += cut.before - cut.start;
+    all += cut.next - cut.start;
+  }
+  std::string text = fmt::format("Trimming {} deletes {}{}", options.stream,
+                                 count == all ? "all its " : "", records(count));
+  if (cuts.size() == 1) {
+    const Cut& cut = cuts.front();
+    text += count == 1
+                ? fmt::format(" (offset {})", cut.start.value())
+                : fmt::format(" (offsets {} to {})", cut.start.value(), cut.before.value() - 1);
+  } else if (count < all) {
+    text += fmt::format(" of {}", all);
+  }
+  return text + " for good";
+}
+
+Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options) {
+  TRY_ASSIGN(name, parse_shard_name(options.stream));
+  if (!name.shard && !options.before_time) {
+    return fail(Errc::kInvalidArgument,
+                "trim needs STREAM/SHARD, because offsets count within a shard; a time, such as "
+                "7d, trims all shards");
+  }
+  TRY_ASSIGN(stream, session.client.describe_stream(name.stream));
+  TRY_ASSIGN(cuts, cuts_of(stream, name));
+  if (options.before_time) {
+    TRY(cut_at_time(session, name, *options.before_time, cuts));
+  } else {
+    TRY(cut_at_offset(options, cuts.front()));
+  }
+  if (std::ranges::all_of(cuts, [](const Cut& cut) { return cut.before == cut.start; })) {
+    session.terminal.status(options.before_time
+                                ? fmt::format("nothing to trim: {} holds no records from before {}",
+                                              options.stream,
+                                              short_time(*options.before_time, session.global.zone))
+                                : fmt::format("nothing to trim: {} begins at offset {}",
+                                              options.stream, cuts.front().start.value()));
+    return ExitCode::kOk;
+  }
+  const std::string what = describe(options, cuts);
+  if (options.dry_run) {
+    session.terminal.status(what + " (not done: --dry-run)");
+    return ExitCode::kOk;
+  }
+  if (!options.yes) TRY(confirm(session.terminal, what, name.stream));
+  for (const Cut& cut : cuts) {
+    if (cut.before == cut.start) continue;
+    const std::string shard = fmt::format("{}/{}", name.stream, cut.shard.value());
+    const auto start = session.client.trim(name.stream, cut.shard, cut.before);
+    if (!start) return explain(start.error(), {.what = shard, .done = "trimmed"});
+    session.terminal.status(fmt::format("{} now begins at offset {}", shard, start->value()));
+  }
+  return ExitCode::kOk;
+}
+
+// The flags as text, before validation.
+struct StreamsArguments {
+  StreamsCreateOptions create;
+  std::optional<std::string> shards;
+  std::optional<std::string> retention;
+  std::optional<std::string> retention_bytes;
+  std::vector<std::string> config;
+  StreamsDescribeOptions describe;
+  StreamsSetOptions set;
+  StreamsTrimOptions trim;
+  std::string before;
+  StreamsDeleteOptions remove;
+  std::string output = "table";
+};
+
+void declare_streams(CLI::App& app, StreamsArguments& arguments) {
+  CLI::App* streams =
+      app.add_subcommand("streams", "Create, list, describe, change, trim, delete streams");
+  streams->require_subcommand(1);
+  streams->footer(kStreamsHelp);
+  const auto with_output = [&arguments](CLI::App* command) {
+    command->add_option("-o,--output", arguments.output, "table or json [table]");
+  };
+  CLI::App* create = streams->add_subcommand("create", "Create a stream");
+  create
+      ->add_option("STREAM", arguments.create.stream,
+                   "Its name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
+      ->required();
+  create->add_option("-s,--shards", arguments.shards,
+                     "Number of shards; it cannot change later [the node's default: 4]");
+  create->add_option("--retention", arguments.retention,
+                     "Keep records this long, or 'forever' [the node's default: 7d]");
+  create->add_option("--retention-bytes", arguments.retention_bytes,
+                     "Keep at most this much, or 'unlimited'");
+  create
+      ->add_option("--config", arguments.config,
+                   "A Kafka topic setting, such as cleanup.policy=compact; may be repeated")
+      ->expected(1)
+      ->take_all()
+      ->allow_extra_args(false);
+  create->footer(kStreamsCreateHelp);
+  with_output(create);
+  with_output(streams->add_subcommand("ls", "List streams"));
+  CLI::App* set = streams->add_subcommand("set", "Change how long a stream keeps records");
+  set->add_option("STREAM", arguments.set.stream, "The stream")->required();
+  set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
+  set->add_option("--retention-bytes", arguments.retention_bytes,
+                  "Keep at most this much, or 'unlimited'");
+  set->footer(kStreamsSetHelp);
+  with_output(set);
+  CLI::App* describe =
+      streams->add_subcommand("describe", "Show the shards of a stream, their offsets and sizes");
+  describe->add_option("STREAM", arguments.describe.stream, "The stream")->required();
+  with_output(describe);
+  CLI::App* trim = streams->add_subcommand("trim", "Delete the oldest records");
+  trim->add_option("STREAM", arguments.trim.stream, "The stream, or STREAM/SHARD")->required();
+  trim->add_option(
+          "--before", arguments.before,
+          "Delete what was appended before this time; with STREAM/SHARD also: before this offset")
+      ->required();
+  trim->footer(kStreamsTrimHelp);
+  trim->add_flag("-y,--yes", arguments.trim.yes, "Do not ask for confirmation");
+  trim->add_flag("--dry-run", arguments.trim.dry_run, "Only show what would be deleted");
+  CLI::App* remove = streams->add_subcommand("delete", "Delete a stream and its records");
+  remove->add_option("STREAM", arguments.remove.stream, "The stream")->required();
+  remove->footer(kStreamsDeleteHelp);
+  remove->add_flag("-y,--yes", arguments.remove.yes, "Do not ask for confirmation");
+  remove->add_flag("--dry-run", arguments.remove.dry_run, "Only show what would be deleted");
+}
+
+Result<StreamChanges> retention_options(const StreamsArguments& arguments) {
+  StreamChanges changes;
+  if (arguments.retention == "forever") {
+    changes.retention = milliseconds(-1);
+  } else if (arguments.retention) {
+    TRY_ASSIGN(retention, flag_value("--retention", parse_duration(*arguments.retention)));
+    changes.retention = std::chrono::ceil<milliseconds>(retention);
+    if (retention.count() == 0) {
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("--retention: '{}' would keep nothing; write how long to keep records, "
+                      "like 7d, or 'forever'",
+                      *arguments.retention));
+    }
+  }
+  if (arguments.retention_bytes == "unlimited") {
+    changes.retention_bytes = -1;
+  } else if (arguments.retention_bytes) {
+    TRY_ASSIGN(bytes,
+               flag_value("--retention-bytes", parse_size_limit(*arguments.retention_bytes)));
+    changes.retention_bytes = static_cast<std::int64_t>(bytes);
+    if (bytes == 0) {
+      return fail(Errc::kInvalidArgument,
+                  "--retention-bytes: 0 would keep nothing; write how much to keep, like 10GiB");
+    }
+  }
+  return changes;
+}
+
+Result<Action> prepare_create(const StreamsArguments& arguments) {
+  StreamsCreateOptions options = arguments.create;
+  if (arguments.shards) {
+    constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+    TRY_ASSIGN(shards, flag_value("--shards", parse_whole_number(*arguments.shards, kMost)));
+    options.settings.shards = static_cast<std::uint32_t>(shards);
+  }
+  TRY_ASSIGN(retention, retention_options(arguments));
+  options.settings.retention = retention.retention;
+  options.settings.retention_bytes = retention.retention_bytes;
+  for (const std::string& setting : arguments.config) {
+    const std::size_t equals = setting.find('=');
+    if (equals == std::string::npos || equals == 0) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--config takes name=value, not '{}'", setting));
+    }
+    options.settings.config[setting.substr(0, equals)] = setting.substr(equals + 1);
+  }
+  TRY_ASSIGN(format, parse_list_format(arguments.output));
+  options.format = format;
+  return with_client(run_streams_create, options);
+}
+
+Result<Action> prepare_set(const StreamsArguments& arguments) {
+  StreamsSetOptions options = arguments.set;
+  TRY_ASSIGN(changes, retention_options(arguments));
+  if (!changes.retention && !changes.retention_bytes) {
+    return fail(Errc::kInvalidArgument, "nothing to change: add --retention or --retention-bytes");
+  }
+  options.changes = changes;
+  TRY_ASSIGN(format, parse_list_format(arguments.output));
+  options.format = format;
+  return with_client(run_streams_set, options);
+}
+
+Result<Action> prepare_trim(const StreamsArguments& arguments, TimeUs now) {
+  StreamsTrimOptions options = arguments.trim;
+  if (arguments.before.find_first_not_of("0123456789") != std::string::npos) {
+    TRY_ASSIGN(time, flag_value("--before", parse_time(arguments.before, now)));
+    options.before_time = time;
+    return with_client(run_streams_trim, options);
+  }
+  TRY_ASSIGN(before, flag_value("--before", parse_whole_number(arguments.before)));
+  options.before = before;
+  return with_client(run_streams_trim, options);
+}
+
+Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& arguments,
+                               TimeUs now) {
+  const std::string& name = streams.get_subcommands().front()->get_name();
+  if (name == "create") return prepare_create(arguments);
+  if (name == "set") return prepare_set(arguments);
+  if (name == "trim") return prepare_trim(arguments, now);
+  if (name == "delete") return with_client(run_streams_delete, arguments.remove);
+  TRY_ASSIGN(format, parse_list_format(arguments.output));
+  if (name == "ls") return with_client(run_streams_list, StreamsListOptions{.format = format});
+  return with_client(run_streams_describe,
+                     StreamsDescribeOptions{.stream = arguments.describe.stream, .format = format});
+}
+
+class StreamsCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { declare_streams(app, arguments_); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs now) const override {
+    return prepare_streams(parsed, arguments_, now);
+  }
+
+ private:
+  StreamsArguments arguments_;
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_streams_command() { return std::make_unique<StreamsCommand>(); }
+
+}  // namespace lignum::cli

@@ -1,0 +1,583 @@
+// `logctl users`: manages users, their permissions, quotas and keys.
+
+#include "cli/commands/users.h"
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <array>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <boost/json/string.hpp>
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <ranges>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/config/flag_value.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "net/client/client.h"
+#include "net/client/connection_string.h"
+#include "storage/text/spelling.h"
+#include "storage/text/units.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kUsersHelp = R"(
+As soon as there is a user, everybody has to log in. Without any login, the cluster's token allows
+everything: it is in the file 'token' of each data directory.
+
+Examples:
+  sudo logctl --token-file /var/lib/lignum/token users add ada --admin   # the first user
+  logctl users add shop --write 'shop-*'
+  logctl users set shop --read 'shop-*' --write-rate 10MiB/s
+  logctl users ls
+  logctl users rm shop)";
+
+constexpr const char* kUsersAddHelp = R"(
+Prints one line, the login line. It is a secret, and nobody can be shown it again. People give it to
+'logctl login', programs to the client library.
+A right holds for the names, or beginnings of names, that you write. The streams need not exist yet.
+
+Examples:
+  logctl users add bob --read '*'
+  logctl users add shop --write 'shop-*' --read shop-orders,shop-users
+  logctl users add billing --read shop-orders > billing.login
+  logctl users add audit --read 'shop-*' --group 'audit-*'   # a Kafka consumer)";
+
+constexpr const char* kUsersSetHelp = R"(
+Changes only what you write: rights are added, --revoke takes one away. Open connections notice it
+at once.
+
+Examples:
+  logctl users set shop --read 'app-*'
+  logctl users set shop --revoke 'read app-*' --write-rate unlimited
+  logctl users set ada --revoke admin)";
+
+constexpr const char* kUsersKeyHelp = R"(
+A user can have several keys, one for each machine or member of a team. To replace a key without an
+interruption, add one, give it to the programs, and remove the old one when it is no longer used.
+
+Examples:
+  logctl users key add shop > shop.login
+  logctl users key rm shop 1)";
+
+// Rules and rates of a user. Absent rates stay as they are; 0: no limit.
+struct UserSettings {
+  std::vector<AccessRule> rules;
+  std::optional<std::uint64_t> write_rate;
+  std::optional<std::uint64_t> read_rate;
+  // As in User.
+  std::optional<std::uint32_t> search_cpu;
+  std::optional<std::uint32_t> max_shards;
+};
+
+struct UsersAddOptions {
+  std::string user;
+  UserSettings settings;
+};
+
+struct UsersSetOptions {
+  std::string user;
+  UserSettings settings;
+  // Rules to take away.
+  std::vector<AccessRule> revoked;
+};
+
+struct UsersListOptions {
+  ListFormat format = ListFormat::kTable;
+};
+
+struct UsersRemoveOptions {
+  std::string user;
+  bool yes = false;
+};
+
+struct KeyAddOptions {
+  std::string user;
+};
+
+struct KeyRemoveOptions {
+  std::string user;
+  std::uint32_t number = 0;
+  bool yes = false;
+};
+
+namespace json = boost::json;
+
+Result<User> find_user(const std::vector<User>& users, const std::string& name) {
+  const auto found = std::ranges::find(users, name, &User::name);
+  if (found != users.end()) return *found;
+  std::vector<std::string> names;
+  names.reserve(users.size());
+  for (const User& user : users) names.push_back(user.name);
+  const auto nearest = nearest_word(name, names);
+  return fail(Errc::kNotFound,
+              fmt::format("there is no user '{}'{}; 'logctl users ls' lists them", name,
+                          nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
+}
+
+Change change_of(const std::string& user, std::string done) {
+  return {.what = fmt::format("user '{}'", user),
+          .done = std::move(done),
+          .advice = "see with 'logctl users ls'"};
+}
+
+bool covers(const AccessRule& rule, std::string_view stream) {
+  if (!rule.names.ends_with('*')) return rule.names == stream;
+  return stream.starts_with(std::string_view(rule.names).substr(0, rule.names.size() - 1));
+}
+
+// Rights may be given before the streams exist, so this is only a hint.
+void hint_at_missing_streams(Session& session, const std::vector<AccessRule>& rules) {
+  const auto streams = session.client.list_streams();
+  if (!streams) return;
+  std::vector<std::string> names;
+  for (const StreamDescription& stream : *streams) names.push_back(stream.name);
+  for (const AccessRule& rule : rules) {
+    const bool of_streams = rule.right != "admin" && rule.right != "group";
+    const bool known =
+        std::ranges::any_of(names, [&](const auto& name) { return covers(rule, name); });
+    if (!of_streams || known || rule.names == "*") continue;
+    const auto nearest = nearest_word(rule.names, names);
+    session.terminal.status(
+        fmt::format("no stream matches '{}' yet{}", rule.names,
+                    nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
+  }
+}
+
+// Prints the only copy of the key, and what it is for.
+Outcome tell_key(Session& session, const std::string& user, const NewKey& made) {
+  LoginLine line{.user = user, .key = made.key, .endpoints = {}, .cluster_keys = {}};
+  if (made.cluster_key.empty()) {
+    return fail(Errc::kUnavailable,
+                fmt::format("user '{0}' has a new key, but the node that made it does not know the "
+                            "public key of the cluster yet; try: logctl users key add {0}",
+                            user));
+  }
+  line.cluster_keys.push_back(made.cluster_key);
+  if (const auto members = session.client.members()) {
+    for (const ClusterMember& member : *members) {
+      if (!member.address.empty()) line.endpoints.push_back(member.address);
+    }
+  }
+  if (line.endpoints.empty()) line.endpoints = session.global.access.endpoints;
+  session.terminal.data(print_login_line(line) + "\n");
+  session.terminal.status(fmt::format(
+      "The login line of {} is a secret, and is not shown again.\n"
+      "People paste it after 'logctl login'. Programs pass it to the client library, or "
+      "to logctl in LOGCTL_LOGIN.",
+      user));
+  return ExitCode::kOk;
+}
+
+std::string rate_text(std::uint64_t rate) { return rate == 0 ? "-" : human_bytes(rate) + "/s"; }
+
+std::string describe(const User& user) {
+  std::string text = fmt::format("user {}: {}", user.name, print_rules(user.rules));
+  if (user.rules.empty()) text = fmt::format("user {} has no rights", user.name);
+  if (user.write_rate > 0) text += "; writes at most " + rate_text(user.write_rate);
+  if (user.read_rate > 0) text += "; reads at most " + rate_text(user.read_rate);
+  if (user.search_cpu > 0) text += fmt::format("; searches with {}% of a core", user.search_cpu);
+  const bool is_admin = std::ranges::count(user.rules, "admin", &AccessRule::right) > 0;
+  if (user.max_shards && !is_admin)
+    text += fmt::format("; creates at most {} shards", *user.max_shards);
+  return text;
+}
+
+json::object json_user(const User& user) {
+  json::array rules;
+  for (const AccessRule& rule : user.rules) {
+    json::object out = {{"right", json::string(rule.right)}};
+    if (!rule.names.empty()) out["names"] = json::string(rule.names);
+    rules.push_back(std::move(out));
+  }
+  json::array keys;
+  for (const User::Key& key : user.keys) {
+    json::object out = {{"number", key.number}, {"created", rfc3339(key.created, Zone::kUtc)}};
+    if (key.used != 0) out["used"] = rfc3339(key.used, Zone::kUtc);
+    keys.push_back(std::move(out));
+  }
+  json::object out = {{"name", json::string(user.name)}, {"rights", std::move(rules)}};
+  if (user.write_rate > 0) out["write_rate"] = user.write_rate;
+  if (user.read_rate > 0) out["read_rate"] = user.read_rate;
+  if (user.search_cpu > 0) out["search_cpu"] = user.search_cpu;
+  if (user.max_shards) out["max_shards"] = *user.max_shards;
+  out["keys"] = std::move(keys);
+  return out;
+}
+
+// To the hour, as nodes keep it: "Nov 23 10:00".
+std::string time_of_use(const User::Key& key, Zone zone) {
+  constexpr std::size_t kMinutes = 12;
+  return key.used == 0 ? "never" : short_time(key.used, zone).substr(0, kMinutes);
+}
+
+// The rights, and then the limits that have no column.
+std::string permissions_text(const User& user) {
+  std::string text = print_rules(user.rules);
+  if (user.search_cpu > 0) text += fmt::format("; search-cpu {}%", user.search_cpu);
+  if (user.max_shards) text += fmt::format("; max-shards {}", *user.max_shards);
+  return text;
+}
+
+// A row for each key; the rights come last, because they can be long.
+std::string table_of(const std::vector<User>& users, Zone zone) {
+  Table table({"USER", "KEY", "LAST USED", "WRITES", "READS", "RIGHTS"});
+  for (const User& user : users) {
+    const bool locked_out = user.keys.empty();
+    table.add({user.name, locked_out ? "none" : std::to_string(user.keys.front().number),
+               locked_out ? "-" : time_of_use(user.keys.front(), zone), rate_text(user.write_rate),
+               rate_text(user.read_rate), permissions_text(user)});
+    for (const User::Key& key : user.keys | std::views::drop(1)) {
+      table.add({"", std::to_string(key.number), time_of_use(key, zone)});
+    }
+  }
+  return table.text();
+}
+
+// What changes when a cluster gets its first user.
+std::string_view first_user_notice(Session& session) {
+  const auto stat = session.client.stat();
+  if (!stat || !stat->insecure) {
+    return "From now on everybody has to log in to this cluster. Log in yourself with 'logctl "
+           "login'.";
+  }
+  return "The nodes still serve everybody, because they run with --insecure. Give each program its "
+         "login, then restart them without it (docs/operating/cluster.md).";
+}
+
+Outcome run_users_add(Session& session, const UsersAddOptions& options) {
+  const UserSettings& settings = options.settings;
+  const User user{.name = options.user,
+                  .rules = settings.rules,
+                  .write_rate = settings.write_rate.value_or(0),
+                  .read_rate = settings.read_rate.value_or(0),
+                  .search_cpu = settings.search_cpu.value_or(0),
+                  .max_shards = settings.max_shards,
+                  .keys = {}};
+  TRY_ASSIGN(users, session.client.list_users());
+  const auto made = session.client.add_user(user);
+  if (!made) return explain(made.error(), change_of(options.user, "added"));
+  session.terminal.status(describe(user));
+  const Outcome told = tell_key(session, options.user, *made);
+  if (users.empty()) session.terminal.status(first_user_notice(session));
+  hint_at_missing_streams(session, user.rules);
+  return told;
+}
+
+Outcome run_users_set(Session& session, const UsersSetOptions& options) {
+  TRY_ASSIGN(users, session.client.list_users());
+  TRY_ASSIGN(user, find_user(users, options.user));
+  for (const AccessRule& rule : options.revoked) {
+    if (std::erase(user.rules, rule) > 0) continue;
+    return fail(Errc::kNotFound,
+                fmt::format("user '{}' has no right '{}'; nothing was changed. It has: {}",
+                            user.name, print_rules({rule}), print_rules(user.rules)));
+  }
+  for (const AccessRule& rule : options.settings.rules) {
+    if (std::ranges::find(user.rules, rule) == user.rules.end()) user.rules.push_back(rule);
+  }
+  // Rules with the same right are printed together.
+  std::ranges::sort(user.rules, {},
+                    [](const AccessRule& rule) { return std::tie(rule.right, rule.names); });
+  user.write_rate = options.settings.write_rate.value_or(user.write_rate);
+  user.read_rate = options.settings.read_rate.value_or(user.read_rate);
+  user.search_cpu = options.settings.search_cpu.value_or(user.search_cpu);
+  if (options.settings.max_shards) user.max_shards = options.settings.max_shards;
+  if (const auto changed = session.client.set_user(user); !changed) {
+    return explain(changed.error(), change_of(user.name, "changed"));
+  }
+  session.terminal.status(describe(user));
+  hint_at_missing_streams(session, options.settings.rules);
+  return ExitCode::kOk;
+}
+
+Outcome run_users_list(Session& session, const UsersListOptions& options) {
+  TRY_ASSIGN(users, session.client.list_users());
+  if (options.format == ListFormat::kJson) {
+    for (const User& user : users) {
+      session.terminal.data(json::serialize(json_user(user)) + "\n");
+    }
+  } else if (users.empty()) {
+    session.terminal.status("no users yet; see 'logctl users --help'");
+  } else {
+    session.terminal.data(table_of(users, session.global.zone));
+  }
+  return ExitCode::kOk;
+}
+
+Outcome run_users_remove(Session& session, const UsersRemoveOptions& options) {
+  TRY_ASSIGN(users, session.client.list_users());
+  TRY_ASSIGN(user, find_user(users, options.user));
+  const std::string what =
+      fmt::format("Removing user {} makes its {} key{} invalid for good", user.name,
+                  user.keys.size(), user.keys.size() == 1 ? "" : "s");
+  if (!options.yes) TRY(confirm(session.terminal, what, user.name));
+  if (const auto removed = session.client.remove_user(user.name); !removed) {
+    return explain(removed.error(), change_of(user.name, "removed"));
+  }
+  session.terminal.status(fmt::format("user {} is removed", user.name));
+  return ExitCode::kOk;
+}
+
+Outcome run_key_add(Session& session, const KeyAddOptions& options) {
+  const auto made = session.client.add_key(options.user);
+  if (made) return tell_key(session, options.user, *made);
+  return explain(made.error(), {.what = fmt::format("a key of user '{}'", options.user),
+                                .done = "made",
+                                .advice = "see with 'logctl users ls'"});
+}
+
+Outcome run_key_remove(Session& session, const KeyRemoveOptions& options) {
+  TRY_ASSIGN(users, session.client.list_users());
+  TRY_ASSIGN(user, find_user(users, options.user));
+  const auto key = std::ranges::find(user.keys, options.number, &User::Key::number);
+  if (key == user.keys.end()) {
+    return fail(Errc::kNotFound,
+                fmt::format("user '{}' has no key {}; 'logctl users ls' shows the numbers",
+                            user.name, options.number));
+  }
+  const std::string what =
+      fmt::format("Removing key {} of user {} makes it invalid for good (last use: {})",
+                  options.number, user.name, time_of_use(*key, session.global.zone));
+  if (!options.yes) TRY(confirm(session.terminal, what, user.name));
+  if (const auto removed = session.client.remove_key(user.name, options.number); !removed) {
+    return explain(removed.error(),
+                   {.what = fmt::format("key {} of user '{}'", options.number, user.name),
+                    .done = "removed",
+                    .advice = "see with 'logctl users ls'"});
+  }
+  session.terminal.status(fmt::format("key {} of user {} is removed", options.number, user.name));
+  return ExitCode::kOk;
+}
+
+// Holds the arguments of one command line between declare() and prepare().
+struct UserArguments {
+  std::string user;
+  bool admin = false;
+  std::vector<std::string> read, write, manage, group;
+  std::vector<std::string> revoked;
+  std::optional<std::string> write_rate, read_rate, search_cpu, max_shards;
+  std::string key;
+  bool yes = false;
+  std::string output = "table";
+
+  // Adds the verbs to `app`, which keeps references to this object.
+  void declare(CLI::App& app);
+  // Returns the action after `app` has parsed `command`. kInvalidArgument
+  // names the wrong flag.
+  [[nodiscard]] Result<Action> prepare(const CLI::App& command) const;
+};
+
+constexpr std::array<std::string_view, 4> kPermissions = {"read", "write", "manage", "group"};
+
+// Names have no commas, so "app,web" means both. The node checks the names.
+void add_rules(std::string_view right, const std::vector<std::string>& lists,
+               std::vector<AccessRule>& rules) {
+  for (const std::string& list : lists) {
+    for (const auto name : std::views::split(list, ',')) {
+      const AccessRule rule{.right = std::string(right),
+                            .names = std::string(std::string_view(name))};
+      if (std::ranges::find(rules, rule) == rules.end()) rules.push_back(rule);
+    }
+  }
+}
+
+// "read app-*" or "admin".
+Result<AccessRule> parse_rule(std::string_view text) {
+  const std::size_t space = std::min(text.find(' '), text.size());
+  const std::string right(text.substr(0, space));
+  const std::size_t names = std::min(text.find_first_not_of(' ', space), text.size());
+  std::vector<std::string> known(kPermissions.begin(), kPermissions.end());
+  known.emplace_back("admin");
+  const bool is_known = std::ranges::find(known, right) != known.end();
+  if (is_known && (right == "admin") == (names == text.size())) {
+    return AccessRule{.right = right, .names = std::string(text.substr(names))};
+  }
+  const auto nearest = is_known ? std::nullopt : nearest_word(right, known);
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--revoke: '{}' is not a right and its names, like 'read app-*'{}", text,
+                          nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
+}
+
+void declare_settings(CLI::App* command, UserArguments& arguments) {
+  command->add_option("USER", arguments.user, "The name of the user")->required();
+  command->add_flag("--admin", arguments.admin, "Everything, on all streams; also changes users");
+  const auto rule = [command](const char* flag, std::vector<std::string>& names, const char* help) {
+    command->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
+  };
+  rule("--read", arguments.read, "Read these streams: NAME, or the beginning of names and '*'");
+  rule("--write", arguments.write, "Append to these streams, and create them");
+  rule("--manage", arguments.manage, "Create, change, trim and delete these streams");
+  rule("--group", arguments.group, "Use, move and delete these consumer groups of Kafka clients");
+  command->add_option("--write-rate", arguments.write_rate,
+                      "Limit on each node, such as 10MiB/s, or 'unlimited'");
+  command->add_option("--read-rate", arguments.read_rate, "The same for reading");
+  command->add_option("--search-cpu", arguments.search_cpu,
+                      "CPU for searches on each node: 50% (of a core), or 'unlimited'");
+  command->add_option("--max-shards", arguments.max_shards,
+                      "Shards in all streams that the user creates (default: 10000)");
+}
+
+std::optional<std::uint32_t> whole_number(std::string_view text) {
+  std::uint32_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+// Returns percent of one core for "50%", and 0 for "unlimited".
+Result<std::uint32_t> parse_search_cpu(std::string_view text) {
+  if (text == "unlimited") return 0;
+  const auto percent = whole_number(text.substr(0, text.size() - 1));
+  if (text.ends_with('%') && percent && *percent > 0) return *percent;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--search-cpu: '{}' must be a share of one core such as 50% or 200%, or "
+                          "'unlimited'",
+                          text));
+}
+
+Result<UserSettings> settings_of(const UserArguments& arguments) {
+  UserSettings settings;
+  if (arguments.admin) settings.rules.push_back({.right = "admin", .names = {}});
+  add_rules("read", arguments.read, settings.rules);
+  add_rules("write", arguments.write, settings.rules);
+  add_rules("manage", arguments.manage, settings.rules);
+  add_rules("group", arguments.group, settings.rules);
+  TRY_ASSIGN(write_rate, rate_flag("--write-rate", arguments.write_rate));
+  TRY_ASSIGN(read_rate, rate_flag("--read-rate", arguments.read_rate));
+  settings.write_rate = write_rate;
+  settings.read_rate = read_rate;
+  if (arguments.search_cpu) {
+    TRY_ASSIGN(percent, parse_search_cpu(*arguments.search_cpu));
+    settings.search_cpu = percent;
+  }
+  if (arguments.max_shards) settings.max_shards = whole_number(*arguments.max_shards);
+  if (arguments.max_shards && !settings.max_shards) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("--max-shards: '{}' must be a number, such as 500", *arguments.max_shards));
+  }
+  return settings;
+}
+
+Result<Action> prepare_set(const UserArguments& arguments, UserSettings settings) {
+  UsersSetOptions options{.user = arguments.user, .settings = std::move(settings), .revoked = {}};
+  for (const std::string& text : arguments.revoked) {
+    TRY_ASSIGN(rule, parse_rule(text));
+    options.revoked.push_back(std::move(rule));
+  }
+  const bool changes = !options.settings.rules.empty() || !options.revoked.empty() ||
+                       options.settings.write_rate || options.settings.read_rate ||
+                       options.settings.search_cpu || options.settings.max_shards;
+  if (changes) return with_client(run_users_set, options);
+  return fail(Errc::kInvalidArgument,
+              "nothing to change: add a right (--read, --write, --manage, --group, --admin), "
+              "--revoke or a limit");
+}
+
+Result<Action> prepare_key(const CLI::App& key, const UserArguments& arguments) {
+  if (key.get_subcommands().front()->get_name() == "add")
+    return with_client(run_key_add, KeyAddOptions{.user = arguments.user});
+  constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+  TRY_ASSIGN(number, flag_value("NUMBER", parse_whole_number(arguments.key, kMost)));
+  return with_client(run_key_remove, KeyRemoveOptions{.user = arguments.user,
+                                                      .number = static_cast<std::uint32_t>(number),
+                                                      .yes = arguments.yes});
+}
+
+void UserArguments::declare(CLI::App& app) {
+  CLI::App* users = app.add_subcommand("users", "Add, list, change and remove users");
+  users->require_subcommand(1);
+  users->footer(kUsersHelp);
+  CLI::App* add = users->add_subcommand("add", "Add a user and print its login line");
+  declare_settings(add, *this);
+  add->footer(kUsersAddHelp);
+  CLI::App* set = users->add_subcommand("set", "Give rights to a user, take them, limit its rate");
+  declare_settings(set, *this);
+  set->add_option("--revoke", revoked, "Take a right away: 'read app-*', as 'users ls' shows it")
+      ->expected(1)
+      ->allow_extra_args(false)
+      ->take_all();
+  set->footer(kUsersSetHelp);
+  users->add_subcommand("ls", "List the users, their rights and keys")
+      ->add_option("-o,--output", output, "table or json [table]");
+  CLI::App* remove = users->add_subcommand("rm", "Remove a user and its keys");
+  remove->add_option("USER", user, "The user")->required();
+  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+  CLI::App* keys = users->add_subcommand("key", "Make or remove a key of a user");
+  keys->require_subcommand(1);
+  keys->footer(kUsersKeyHelp);
+  keys->add_subcommand("add", "Make another key and print its login line")
+      ->add_option("USER", user, "The user")
+      ->required();
+  CLI::App* drop = keys->add_subcommand("rm", "Remove a key");
+  drop->add_option("USER", user, "The user")->required();
+  drop->add_option("NUMBER", key, "The number of the key in 'logctl users ls'")->required();
+  drop->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+}
+
+Result<Action> UserArguments::prepare(const CLI::App& command) const {
+  const CLI::App& change = *command.get_subcommands().front();
+  const std::string& name = change.get_name();
+  if (name == "key") return prepare_key(change, *this);
+  if (name == "rm")
+    return with_client(run_users_remove, UsersRemoveOptions{.user = user, .yes = yes});
+  if (name == "ls") {
+    TRY_ASSIGN(format, parse_list_format(output));
+    return with_client(run_users_list, UsersListOptions{.format = format});
+  }
+  TRY_ASSIGN(settings, settings_of(*this));
+  if (name == "set") return prepare_set(*this, std::move(settings));
+  return with_client(run_users_add, UsersAddOptions{.user = user, .settings = std::move(settings)});
+}
+
+class UsersCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override { arguments_.declare(app); }
+
+  Result<Action> prepare(const CLI::App& parsed, TimeUs /*now*/) const override {
+    return arguments_.prepare(parsed);
+  }
+
+ private:
+  UserArguments arguments_;
+};
+
+}  // namespace
+
+std::string print_rules(const std::vector<AccessRule>& rules) {
+  std::string text;
+  std::string_view last;
+  for (const AccessRule& rule : rules) {
+    if (!text.empty()) text += rule.right == last ? ", " : "; ";
+    if (rule.right != last) text += rule.names.empty() ? rule.right : rule.right + " ";
+    text += rule.names;
+    last = rule.right;
+  }
+  return text.empty() ? "-" : text;
+}
+
+std::unique_ptr<Command> make_users_command() { return std::make_unique<UsersCommand>(); }
+
+}  // namespace lignum::cli

@@ -1,0 +1,279 @@
+// `logctl verify`: checks a data directory for corruption. With --cluster it compares the replicas
+// of a running cluster instead; see cluster_verify.h.
+
+#include <fmt/format.h>
+#include <signal.h>
+#include <sys/statvfs.h>
+
+#include <CLI/App.hpp>
+#include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
+#include <boost/json/serialize.hpp>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/cluster_verify.h"
+#include "cli/commands/command.h"
+#include "cli/commands/command_list.h"
+#include "cli/output/exit_code.h"
+#include "cli/output/terminal.h"
+#include "storage/text/units.h"
+#include "raft/base/error.h"
+#include "raft/base/types.h"
+#include "storage/io/data_layout.h"
+#include "storage/io/file.h"
+#include "storage/text/utf8.h"
+#include "storage/node/leveldb_state_store.h"
+#include "storage/io/posix_file.h"
+#include "storage/verify/verify.h"
+#include "storage/verify/verify_report.h"
+
+namespace lignum::cli {
+
+namespace {
+
+constexpr const char* kVerifyHelp = R"(
+Reads every file of a data directory and checks every byte that logd relies on; changes nothing.
+Each finding is 'damage' (exit code 7), 'torn' (a write that a crash cut short: the next start of
+logd cuts it off), 'leftover' (a file of unfinished work, which that start removes, or one that is
+not of logd, which stays) or 'unchecked' (it could not be judged).
+With --cluster it asks all nodes of a running cluster whether they have the same records. Exit code
+7 means that some differ, 5 that a node does not answer or a shard could not be compared in
+--timeout.
+
+Examples:
+  logctl verify /var/lib/lignum
+  logctl verify --map /var/lib/lignum | less
+  logctl verify --cluster
+  logctl verify /var/lib/lignum -o json | jq 'select(.finding == "damage")')";
+
+struct VerifyOptions {
+  std::string directory;
+  // Also print what every byte is for.
+  bool map = false;
+  ListFormat format = ListFormat::kTable;
+};
+
+namespace json = boost::json;
+using storage::ByteRange;
+using storage::ByteUse;
+using storage::Finding;
+using storage::FindingKind;
+using storage::ScrubTotals;
+
+std::string counted(std::uint64_t count, std::string_view one, std::string_view many) {
+  return fmt::format("{} {}", count, count == 1 ? one : many);
+}
+
+double unread_percent(const ScrubTotals& totals) {
+  const std::uint64_t rest = totals.bytes - totals.bytes_of(ByteUse::kZeroTail);
+  return rest == 0 ? 0.0
+                   : 100.0 * static_cast<double>(totals.unread_bytes()) / static_cast<double>(rest);
+}
+
+// Prints what is found as it is found.
+class Printer final : public storage::ScrubVisitor {
+ public:
+  Printer(Terminal& terminal, const VerifyOptions& options)
+      : terminal_(terminal), options_(options) {}
+
+  void on_file(const std::string& path, const std::vector<ByteRange>& map) override {
+    if (!options_.map) {
+      terminal_.progress(visible(path));
+    } else if (options_.format == ListFormat::kJson) {
+      json_map(path, map);
+    } else {
+      text_map(path, map);
+    }
+  }
+
+  void on_finding(const Finding& finding) override {
+    print(finding);
+    // An interruption ends the program at once.
+    terminal_.flush();
+  }
+
+  void tell(const ScrubTotals& totals) {
+    if (options_.format == ListFormat::kJson) {
+      json_totals(totals);
+      return;
+    }
+    if (options_.map) {
+      terminal_.data(fmt::format("unused: {} bytes, {:.2f} % of all but the zero tails ({})\n",
+                                 totals.unread_bytes(), unread_percent(totals),
+                                 human_bytes(totals.bytes_of(ByteUse::kZeroTail))));
+    }
+    terminal_.status(fmt::format("{}: {}", options_.directory, verdict(totals)));
+    terminal_.status(fmt::format(
+        "read {} in {}: {}, {}, {} with {}, {}", human_bytes(totals.bytes),
+        counted(totals.files, "file", "files"), counted(totals.groups, "group", "groups"),
+        counted(totals.segments, "segment", "segments"),
+        counted(totals.entries, "entry", "entries"), counted(totals.records, "record", "records"),
+        counted(totals.images, "image", "images")));
+  }
+
+ private:
+  void print(const Finding& finding) {
+    if (options_.format == ListFormat::kJson) {
+      json::object out;
+      out["finding"] = storage::finding_kind_name(finding.kind);
+      out["path"] = finding.path;
+      out["byte"] = finding.byte;
+      out["bytes"] = finding.bytes;
+      out["what"] = finding.what;
+      out["meaning"] = finding.meaning;
+      terminal_.data(json::serialize(out) + "\n");
+      return;
+    }
+    // Of other kinds the file as a whole is meant.
+    const bool placed = finding.kind == FindingKind::kDamage || finding.kind == FindingKind::kTorn;
+    std::string location;
+    if (placed && finding.byte + finding.bytes != 0) {
+      location = fmt::format(" byte {}", finding.byte);
+      if (finding.bytes != 0) location += fmt::format(" ({} bytes)", finding.bytes);
+    }
+    terminal_.data(fmt::format("{:9} {}{}: {}\n{:10}{}\n", storage::finding_kind_name(finding.kind),
+                               visible(finding.path), location, visible(finding.what), "",
+                               visible(finding.meaning)));
+  }
+
+  static std::string verdict(const ScrubTotals& totals) {
+    const std::uint64_t damage = totals.count(FindingKind::kDamage);
+    if (damage != 0) return "DAMAGED, in " + counted(damage, "place", "places");
+    std::string text = "whole";
+    if (totals.count(FindingKind::kTorn) != 0) {
+      text += ", but for what a crash cut short; the next start of logd cuts it off";
+    }
+    if (totals.count(FindingKind::kUnchecked) != 0) text += ", as far as it could be checked";
+    return text;
+  }
+
+  void text_map(const std::string& path, const std::vector<ByteRange>& map) {
+    terminal_.data(fmt::format("{} ({} bytes)\n", visible(path), map.empty() ? 0 : map.back().end));
+    for (const ByteRange& range : map) {
+      terminal_.data(fmt::format("{:>12} - {:<12} {}\n", range.begin, range.end - 1,
+                                 storage::byte_use_name(range.use)));
+    }
+  }
+
+  void json_map(const std::string& path, const std::vector<ByteRange>& map) {
+    json::array ranges;
+    for (const ByteRange& range : map) {
+      ranges.push_back(json::object{{"byte", range.begin},
+                                    {"bytes", range.end - range.begin},
+                                    {"use", storage::byte_use_name(range.use)}});
+    }
+    json::object out;
+    out["path"] = path;
+    out["bytes"] = map.empty() ? 0 : map.back().end;
+    out["map"] = std::move(ranges);
+    terminal_.data(json::serialize(out) + "\n");
+  }
+
+  void json_totals(const ScrubTotals& totals) {
+    json::object findings;
+    for (const FindingKind kind : {FindingKind::kDamage, FindingKind::kTorn, FindingKind::kLeftover,
+                                   FindingKind::kUnchecked}) {
+      findings[storage::finding_kind_name(kind)] = totals.count(kind);
+    }
+    json::object out;
+    out["directory"] = options_.directory;
+    out["whole"] = totals.count(FindingKind::kDamage) == 0;
+    out["findings"] = std::move(findings);
+    out["files"] = totals.files;
+    out["bytes"] = totals.bytes;
+    out["groups"] = totals.groups;
+    out["segments"] = totals.segments;
+    out["entries"] = totals.entries;
+    out["records"] = totals.records;
+    out["images"] = totals.images;
+    out["zero_tail_bytes"] = totals.bytes_of(ByteUse::kZeroTail);
+    out["unused_bytes"] = totals.unread_bytes();
+    // Boost.JSON would write 4.06E-3.
+    std::string text = json::serialize(out);
+    text.back() = ',';
+    terminal_.data(fmt::format("{}\"unused_percent\":{:.6f}}}\n", text, unread_percent(totals)));
+  }
+
+  Terminal& terminal_;
+  const VerifyOptions& options_;
+};
+
+// False where no logd can have it open: it makes the lock's file before anything else, and writes
+// nothing to a file system that is read-only.
+bool may_be_in_use(const std::filesystem::path& directory) {
+  struct statvfs status{};
+  const bool read_only =
+      ::statvfs(directory.c_str(), &status) == 0 && (status.f_flag & ST_RDONLY) != 0;
+  return !read_only && std::filesystem::exists(directory / storage::kLockFileName);
+}
+
+// kLocal where something is damaged. kUnavailable while a logd uses the directory, else errors as
+// scrub_directory(); kNotFound also where there is no directory.
+Result<ExitCode> run_verify(Terminal& terminal, const VerifyOptions& options) {
+  // Nothing is under way that an interruption could hurt.
+  ::signal(SIGINT, SIG_DFL);
+  ::signal(SIGTERM, SIG_DFL);
+  std::error_code error;
+  // Opening it would make it.
+  if (!std::filesystem::is_directory(options.directory, error)) {
+    return fail(Errc::kNotFound, options.directory + ": there is no such directory");
+  }
+  TRY_ASSIGN(root, storage::open_posix_directory(options.directory));
+  Printer printer(terminal, options);
+  const storage::ScrubOptions scrub{
+      .take_lock = may_be_in_use(options.directory),
+      .check_database = [](storage::Directory& state) { return storage::check_leveldb(state); }};
+  const auto totals = storage::scrub_directory(*root, scrub, printer);
+  if (!totals && totals.error().code() == Errc::kLocked) {
+    return fail(Errc::kUnavailable,
+                options.directory + ": a logd is running on it; stop it first, or verify a copy");
+  }
+  TRY(totals);
+  printer.tell(*totals);
+  return totals->count(FindingKind::kDamage) == 0 ? ExitCode::kOk : ExitCode::kLocal;
+}
+
+class VerifyCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override {
+    CLI::App* verify = app.add_subcommand("verify", "Check a data directory, or the replicas");
+    verify->footer(kVerifyHelp);
+    verify->add_option("DIR", options_.directory, "The data directory of a stopped logd");
+    verify->add_flag("--cluster", cluster_,
+                     "Instead: whether all nodes of the cluster have the same records");
+    verify->add_flag("--map", options_.map, "Also print what every byte is for");
+    verify->add_option("-o,--output", output_, "table or json [table]");
+  }
+
+  Result<Action> prepare(const CLI::App& /*parsed*/, TimeUs /*now*/) const override {
+    TRY_ASSIGN(format, parse_list_format(output_));
+    VerifyOptions options = options_;
+    if (options.directory.empty() != cluster_) {
+      return fail(Errc::kInvalidArgument, "verify needs either a data directory or --cluster");
+    }
+    if (!cluster_) {
+      options.format = format;
+      return [options](Runtime& runtime) { return run_verify(runtime.terminal, options); };
+    }
+    if (options.map) return fail(Errc::kInvalidArgument, "--map needs a data directory");
+    return with_client(run_cluster_verify, ClusterVerifyOptions{.format = format});
+  }
+
+ private:
+  VerifyOptions options_;
+  bool cluster_ = false;
+  std::string output_ = "table";
+};
+
+}  // namespace
+
+std::unique_ptr<Command> make_verify_command() { return std::make_unique<VerifyCommand>(); }
+
+}  // namespace lignum::cli

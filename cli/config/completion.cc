@@ -1,0 +1,174 @@
+#include "cli/config/completion.h"
+
+#include <fmt/format.h>
+
+#include <CLI/App.hpp>
+#include <algorithm>
+#include <array>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cli/config/suggestions.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+namespace {
+
+using StringList = std::vector<std::string>;
+
+// What stands before the last word, and where that leads.
+struct CompletionTarget {
+  const CLI::App* command = nullptr;
+  // The flag whose value the last word is, or none.
+  const CLI::Option* flag = nullptr;
+};
+
+const CLI::Option* flag_of(const CLI::App* command, const std::string& argument) {
+  for (; command != nullptr; command = command->get_parent()) {
+    if (const CLI::Option* option = command->get_option_no_throw(argument)) return option;
+  }
+  return nullptr;
+}
+
+CompletionTarget target_of(const CLI::App& app, const StringList& arguments) {
+  const StringList before(arguments.begin(),
+                          arguments.empty() ? arguments.end() : arguments.end() - 1);
+  CompletionTarget target{.command = find_command(app, before).command, .flag = nullptr};
+  const bool flags_ended = std::ranges::find(before, "--") != before.end();
+  if (before.empty() || flags_ended || !before.back().starts_with('-')) return target;
+  const CLI::Option* option = flag_of(target.command, before.back());
+  if (option != nullptr && option->get_items_expected_max() > 0) target.flag = option;
+  return target;
+}
+
+StringList outputs_of(std::string_view command) {
+  if (command == "append") return {"json"};
+  if (command == "read" || command == "tail") {
+    return {"short", "short-iso", "verbose", "cat", "raw", "json", "json-pretty", "logfmt"};
+  }
+  return {"table", "json"};
+}
+
+// The values of a flag that takes only certain ones, or has names for some.
+StringList values_of(const CLI::App& command, const CLI::Option& flag) {
+  const std::string name = flag.get_lnames().empty() ? "" : flag.get_lnames().front();
+  if (name == "output") return outputs_of(command.get_name());
+  if (name == "priority" || name == "level") {
+    return {"trace", "debug", "info", "notice", "warn", "error", "critical", "alert", "fatal"};
+  }
+  if (name == "compress") return {"none", "gzip", "snappy", "lz4", "zstd"};
+  if (name == "color") return {"auto", "always", "never"};
+  if (name == "retention") return {"forever"};
+  if (name == "by" && command.get_name() == "count") return {"level", "1m", "1h"};
+  if (name == "by") return {"event", "append"};
+  if (name == "order") return {"append-time", "event-time"};
+  if (name == "from") return {"start", "end"};
+  if (name == "multiline") return {"auto", "off"};
+  return {};
+}
+
+NameKind name_of_flag(const CLI::Option& flag) {
+  const std::string name = flag.get_lnames().empty() ? "" : flag.get_lnames().front();
+  if (name == "context") return NameKind::kContext;
+  if (name == "group") return NameKind::kConsumers;
+  const bool of_stream = name == "stream" || name == "read" || name == "write" || name == "manage";
+  return of_stream ? NameKind::kStream : NameKind::kNone;
+}
+
+StringList candidates(const CLI::App& app, const StringList& arguments) {
+  const CompletionTarget target = target_of(app, arguments);
+  if (target.flag != nullptr) return values_of(*target.command, *target.flag);
+  if (!arguments.empty() && arguments.back().starts_with('-')) return flag_names(*target.command);
+  const std::string& command = target.command->get_name();
+  if (command == "log-level") return {"trace", "debug", "info", "warn", "error"};
+  if (command == "completion") return {"bash", "zsh", "fish"};
+  return command_names(*target.command);
+}
+
+}  // namespace
+
+StringList completions_at_end(const CLI::App& app, const StringList& arguments) {
+  const std::string prefix = arguments.empty() ? std::string() : arguments.back();
+  StringList found = candidates(app, arguments);
+  std::erase_if(found, [&](const std::string& argument) { return !argument.starts_with(prefix); });
+  return found;
+}
+
+NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
+  if (arguments.empty() || arguments.back().starts_with('-')) return NameKind::kNone;
+  const CompletionTarget target = target_of(app, arguments);
+  if (target.flag != nullptr) return name_of_flag(*target.flag);
+  // The shell completes the first word, which is a file.
+  const bool is_file = arguments.size() < 2 || arguments[arguments.size() - 2] == "follow";
+  const CLI::App* const above = target.command->get_parent();
+  const std::string command = (above == nullptr || above == &app ? "" : above->get_name() + " ") +
+                              target.command->get_name();
+  if (command == "follow" && is_file) return NameKind::kNone;
+  if (command == "consumers seek" && arguments[arguments.size() - 2] != "seek")
+    return NameKind::kStream;
+  using Row = std::pair<std::string_view, NameKind>;
+  static constexpr std::array<Row, 23> kCommands = {{{"append", NameKind::kStream},
+                                                     {"follow", NameKind::kStream},
+                                                     {"read", NameKind::kStream},
+                                                     {"tail", NameKind::kStream},
+                                                     {"count", NameKind::kStream},
+                                                     {"streams describe", NameKind::kStream},
+                                                     {"streams set", NameKind::kStream},
+                                                     {"streams trim", NameKind::kStream},
+                                                     {"streams delete", NameKind::kStream},
+                                                     {"shards ls", NameKind::kStream},
+                                                     {"shards move", NameKind::kStream},
+                                                     {"consumers describe", NameKind::kConsumers},
+                                                     {"consumers seek", NameKind::kConsumers},
+                                                     {"consumers delete", NameKind::kConsumers},
+                                                     {"users set", NameKind::kUser},
+                                                     {"users rm", NameKind::kUser},
+                                                     {"key add", NameKind::kUser},
+                                                     {"key rm", NameKind::kUser},
+                                                     {"login", NameKind::kContext},
+                                                     {"logout", NameKind::kContext},
+                                                     {"context use", NameKind::kContext},
+                                                     {"context show", NameKind::kContext},
+                                                     {"context rm", NameKind::kContext}}};
+  const auto* const found = std::ranges::find(kCommands, command, &Row::first);
+  return found == kCommands.end() ? NameKind::kNone : found->second;
+}
+
+namespace {
+
+constexpr std::string_view kBash = R"sh(# logctl completion for bash: source this file
+_logctl() {
+  mapfile -t COMPREPLY < <(logctl __complete -- "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
+}
+complete -o default -F _logctl logctl
+)sh";
+
+// Not a raw string: clang-format takes the inside of this one for code.
+constexpr std::string_view kZsh =
+    "#compdef logctl\n"
+    "_logctl() {\n"
+    "  local -a answers\n"
+    "  answers=(${(f)\"$(logctl __complete -- \"${(@)words[2,CURRENT]}\" 2>/dev/null)\"})\n"
+    "  compadd -a answers\n"
+    "}\n"
+    "compdef _logctl logctl\n";
+
+constexpr std::string_view kFish = R"sh(# logctl completion for fish
+complete -c logctl -f -a \
+  '(logctl __complete -- (commandline -opc)[2..] (commandline -ct) 2>/dev/null)'
+)sh";
+
+}  // namespace
+
+Result<std::string> completion_script(std::string_view shell) {
+  if (shell == "bash") return std::string(kBash);
+  if (shell == "zsh") return std::string(kZsh);
+  if (shell == "fish") return std::string(kFish);
+  return fail(Errc::kInvalidArgument,
+              fmt::format("no completion for '{}'; there is one for bash, zsh and fish", shell));
+}
+
+}  // namespace lignum::cli

@@ -1,0 +1,41 @@
+#pragma once
+
+// Reads the values of flags.
+
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "storage/text/units.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// Accepts only decimal digits: 010 is ten; signs, blanks, points and 0x10 are refused. Numbers
+// above `most` are refused, too. strtoull would return the largest number instead, and a trim would
+// delete everything.
+[[nodiscard]] Result<std::uint64_t> parse_whole_number(
+    std::string_view text, std::uint64_t most = std::numeric_limits<std::uint64_t>::max());
+
+// Returns `value`. If it is an error, adds the name of the flag to its message.
+template <class T>
+[[nodiscard]] Result<T> flag_value(std::string_view flag, Result<T> value) {
+  if (value) return value;
+  return fail(value.error().code(), std::string(flag) + ": " + value.error().message());
+}
+
+// Returns bytes per second for "10MiB/s" or "10MiB", 0 for "unlimited", and nothing without `text`.
+[[nodiscard]] inline Result<std::optional<std::uint64_t>> rate_flag(
+    std::string_view flag, const std::optional<std::string>& text) {
+  if (!text) return std::optional<std::uint64_t>();
+  if (*text == "unlimited") return std::optional<std::uint64_t>(0);
+  TRY_ASSIGN(bytes, flag_value(flag, parse_rate(*text)));
+  if (bytes > 0) return std::optional<std::uint64_t>(bytes);
+  return fail(Errc::kInvalidArgument,
+              std::string(flag) + ": 0 would allow nothing; 'unlimited' removes the limit");
+}
+
+}  // namespace lignum::cli

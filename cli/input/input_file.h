@@ -1,0 +1,110 @@
+#pragma once
+
+// The input of `append`: files and standard input, and descriptions of places in them.
+
+#include <atomic>
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "net/client/ingest/item_reader.h"
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// Ends waiting reads of an InputFile, from any thread. After ring() it also ends all later reads.
+class Alarm {
+ public:
+  Alarm();
+  ~Alarm();
+  Alarm(const Alarm&) = delete;
+  Alarm& operator=(const Alarm&) = delete;
+
+  void ring() const;
+  // Becomes readable after ring().
+  [[nodiscard]] int descriptor() const { return descriptor_; }
+
+ private:
+  int descriptor_;
+};
+
+// An input file, or standard input for "-", which is not closed. Used by one thread.
+class InputFile {
+ public:
+  explicit InputFile(std::string name) : name_(std::move(name)) {}
+  ~InputFile();
+  InputFile(const InputFile&) = delete;
+  InputFile& operator=(const InputFile&) = delete;
+
+  // kIo names the file.
+  [[nodiscard]] Result<void> open();
+  // Source of an ItemReader. kCancelled if the alarm has rung.
+  [[nodiscard]] Result<std::size_t> read(char* buffer, std::size_t bytes) const;
+  [[nodiscard]] bool is_terminal() const;
+  // When this becomes true, a waiting read returns as at the end of the input.
+  void stop_when(const std::atomic<bool>& interrupted) { interrupted_ = &interrupted; }
+  // While `reports` is true, read() fails with kTimeout after 100 ms without input, and can be
+  // called again.
+  void report_silence(bool reports) { reports_silence_ = reports; }
+  // Null removes the alarm. `alarm` must outlive its use here.
+  void stop_at(const Alarm* alarm) { alarm_ = alarm; }
+
+ private:
+  std::string name_;
+  int descriptor_ = -1;
+  const std::atomic<bool>* interrupted_ = nullptr;
+  const Alarm* alarm_ = nullptr;
+  bool reports_silence_ = false;
+};
+
+// True for a pipe or a socket; false if the file does not exist.
+[[nodiscard]] bool is_pipe(const std::string& file);
+[[nodiscard]] bool is_regular_file(const std::string& file);
+
+// "lines 3 to 5 of standard input", "item 7 of events".
+[[nodiscard]] std::string describe_range(std::string_view file, ingest::InputFormat format,
+                                         std::size_t first, std::size_t last);
+
+// Quotes `text` for a shell if necessary: 'it'\''s'.
+[[nodiscard]] std::string shell_quote(std::string_view text);
+
+// A place in the input. Items count from 1; 0 means the whole file.
+struct InputPosition {
+  std::string file;
+  std::size_t item = 0;
+  ingest::InputFormat format = ingest::InputFormat::kLines;
+
+  // "events.ndjson: line 3", "standard input: item 7", "events.ndjson".
+  [[nodiscard]] std::string describe() const;
+  // Says how to append the rest to `stream`, from this item on: a command for a file, a sentence
+  // for standard input.
+  [[nodiscard]] std::string how_to_go_on(std::string_view stream) const;
+};
+
+// Bytes that were read from a pipe before a node could be reached, so that its writer need not
+// wait.
+//
+// One thread uses it. Holds at most kBytesMax; then the pipe fills up, and its writer waits.
+class ReadAhead {
+ public:
+  static constexpr std::size_t kBytesMax = std::size_t{32} << 20;
+
+  // `input` is open and outlives it.
+  explicit ReadAhead(InputFile& input) : input_(input) {}
+
+  // Reads until `alarm` rings, the input ends or fails, or there is no more room.
+  void read_until(const Alarm& alarm);
+  // The input has ended or failed.
+  [[nodiscard]] bool ended() const { return ended_; }
+
+  // As InputFile::read(), but returns the bytes that were read ahead first.
+  [[nodiscard]] Result<std::size_t> read(char* buffer, std::size_t bytes);
+
+ private:
+  InputFile& input_;
+  std::string bytes_;
+  std::size_t given_ = 0;
+  bool ended_ = false;
+};
+
+}  // namespace lignum::cli

@@ -1,0 +1,131 @@
+#pragma once
+
+// Decides which lines belong to the record before them, such as those of a stack trace.
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "net/client/ingest/item_reader.h"
+#include "storage/parse/container_line.h"
+#include "raft/base/error.h"
+
+namespace re2 {  // NOLINT(readability-identifier-naming): RE2 is called so
+class RE2;
+}
+
+namespace lignum::cli {
+
+// How a line relates to the record before it.
+enum class LineRelation : std::uint8_t {
+  kStarts,     // begins a new record
+  kContinues,  // belongs to the record
+  kPerhaps,    // belongs to the record only if the next line does, too
+};
+
+// Recognises the lines of stack traces of Java, Python, Go and .NET, and indented lines.
+//
+// A trace belongs to the line before it, which is usually the message of the program's logger. A
+// trace that follows another one begins a new record. Used for the lines of one file, in order.
+class StackTrace {
+ public:
+  struct Options {
+    // Lines that begin with '{' are JSON objects, and nothing belongs to them.
+    bool objects = false;
+  };
+  explicit StackTrace(Options options) : options_(options) {}
+
+  // kPerhaps is never returned twice in a row.
+  [[nodiscard]] LineRelation judge(std::string_view line);
+
+ private:
+  enum class State : std::uint8_t {
+    kNone,
+    kFrames,        // Java, .NET and other indented lines
+    kPython,        // in a traceback: a line that is not indented is its last one
+    kPythonEnded,   // behind that line
+    kPythonLinked,  // behind "During handling of the above exception ..."
+    kGo,
+  };
+
+  [[nodiscard]] LineRelation judge_blank();
+  [[nodiscard]] bool continues(std::string_view line, bool after_blank);
+  [[nodiscard]] bool continues_state(std::string_view line);
+
+  Options options_;
+  State state_ = State::kNone;
+  bool after_blank_ = false;
+  bool after_object_ = false;
+};
+
+// Which lines make up a record.
+struct JoinRule {
+  enum class Kind : std::uint8_t {
+    kOff,      // each line is a record
+    kAuto,     // stack traces and indented lines belong to the line before them
+    kPattern,  // a record starts at a line that matches `record_starts`
+  };
+  Kind kind = Kind::kOff;
+  std::shared_ptr<const re2::RE2> record_starts;
+  // Records are JSON objects. kAuto then joins nothing to them.
+  bool objects = false;
+  // Take off what container runtimes write around a line.
+  bool containers = false;
+};
+
+// kInvalidArgument if `pattern` is not an RE2 pattern.
+[[nodiscard]] Result<std::shared_ptr<const re2::RE2>> compile_record_start(
+    const std::string& pattern);
+
+// A line, or several that make up a record, with a newline between each two.
+struct JoinedLines {
+  std::string text;
+  // Where they begin and end in the input: positions, or numbers of lines.
+  std::uint64_t begin = 0;
+  std::uint64_t end = 0;
+  // Of the first line.
+  std::optional<storage::ContainerMark> container = std::nullopt;
+  ingest::LineAge age = {};
+};
+
+// Joins the lines of one program to records.
+//
+// A record is complete when the next one starts, so its owner calls end() after a time without new
+// lines. Holds at most one record and the line after it. A record over kJoinedBytesMax ends there,
+// and its next line starts another record.
+class LineJoiner {
+ public:
+  static constexpr std::size_t kJoinedBytesMax = std::size_t{1} << 20;
+
+  explicit LineJoiner(JoinRule rule);
+
+  void add(JoinedLines line);
+  // Completes the record that add() may still continue.
+  void end();
+  // Returns the next complete record.
+  [[nodiscard]] std::optional<JoinedLines> next();
+  // Where the record begins that end() would complete.
+  [[nodiscard]] std::optional<std::uint64_t> held_from() const {
+    return has_record_ ? std::optional(record_.begin) : std::nullopt;
+  }
+
+ private:
+  [[nodiscard]] LineRelation judge(std::string_view line);
+  void join(const JoinedLines& line);
+
+  JoinRule rule_;
+  StackTrace trace_;
+  // The record that the next line may continue.
+  JoinedLines record_;
+  bool has_record_ = false;
+  // A line after it, which belongs to it only if the next one does.
+  JoinedLines doubtful_;
+  bool has_doubtful_ = false;
+  std::deque<JoinedLines> complete_;
+};
+
+}  // namespace lignum::cli

@@ -1,0 +1,104 @@
+#pragma once
+
+// What logctl shows and asks: standard output and error, tables, and confirmations.
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "raft/base/error.h"
+
+namespace lignum::cli {
+
+// Output format of all verbs that do not print records.
+
+enum class ListFormat : std::uint8_t { kTable, kJson };
+
+// The value of -o.
+[[nodiscard]] inline Result<ListFormat> parse_list_format(std::string_view name) {
+  if (name == "table") return ListFormat::kTable;
+  if (name == "json") return ListFormat::kJson;
+  return fail(Errc::kInvalidArgument,
+              "-o takes table or json here, not '" + std::string(name) + "'");
+}
+
+// The output of logctl: data to stdout, messages to stderr.
+//
+// Owned by main and passed by reference. Data is buffered and written in large pieces. If it cannot
+// be written, the program ends with kLocal and a message. If the reader has closed the pipe
+// (EPIPE), the program ends with kOk and no message, unless require_reader() was called.
+
+enum class ColorChoice : unsigned char { kAuto, kAlways, kNever };
+
+class Terminal {
+ public:
+  explicit Terminal(ColorChoice color);
+  ~Terminal();
+  Terminal(const Terminal&) = delete;
+  Terminal& operator=(const Terminal&) = delete;
+
+  // True if the data may have colours: stdout is a terminal, and neither NO_COLOR nor TERM=dumb is
+  // set, or --color always.
+  [[nodiscard]] bool color() const { return color_; }
+  // True if stdout is a terminal. Control characters must then be made visible.
+  [[nodiscard]] bool data_is_tty() const { return data_is_tty_; }
+  [[nodiscard]] bool status_is_tty() const { return status_is_tty_; }
+  void set_quiet() { quiet_ = true; }
+  // From now on, a closed pipe is an error like any other. For verbs whose exit code 0 promises
+  // more than the output.
+  void require_reader() { reader_required_ = true; }
+  // `act` is called before the program ends because output cannot be written. May be null.
+  void set_exit_hook(std::function<void()> act) { exit_hook_ = std::move(act); }
+
+  void data(std::string_view text);
+  // Writes all buffered data.
+  void flush();
+  // As flush(). If stdout is a file, also syncs it.
+  void sync();
+  // Prints a line to stderr, unless --quiet is set.
+  void status(std::string_view text);
+  // Prints a line to stderr that the next one replaces. Does nothing if stderr is not a terminal.
+  void progress(std::string_view text);
+  // Prints "logctl: <text>" to stderr, even with --quiet.
+  void error(std::string_view text);
+  // Prints a question to stderr, even with --quiet. The user types the answer after it.
+  void ask(std::string_view text);
+
+ private:
+  void end_progress();
+  // Ends the program because data could not be written. `reason` is a value of errno.
+  [[noreturn]] void give_up(int reason);
+
+  bool color_ = false;
+  bool data_is_tty_ = false;
+  bool status_is_tty_ = false;
+  bool quiet_ = false;
+  bool reader_required_ = false;
+  // The last line on the terminal is from progress().
+  bool in_progress_ = false;
+  std::function<void()> exit_hook_;
+  std::string buffer_;
+};
+
+// A text table. Each column is as wide as its widest cell.
+
+class Table {
+ public:
+  explicit Table(std::vector<std::string> header) { rows_.push_back(std::move(header)); }
+  // May be shorter than the header.
+  void add(std::vector<std::string> row) { rows_.push_back(std::move(row)); }
+  [[nodiscard]] std::string text() const;
+
+ private:
+  std::vector<std::vector<std::string>> rows_;
+};
+
+// Prints `what` will be done and asks the user to type the name of the stream or user that it
+// is about. kInvalidArgument if the answer differs, or if standard input is not a terminal.
+[[nodiscard]] Result<void> confirm(Terminal& terminal, std::string_view what,
+                                   std::string_view name);
+
+}  // namespace lignum::cli

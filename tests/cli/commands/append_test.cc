@@ -1,0 +1,381 @@
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "cli/append/append_options.h"
+#include "cli/commands/append.h"
+#include "cli/output/exit_code.h"
+#include "net/client/client.h"
+#include "net/client/ingest/item_reader.h"
+#include "raft/base/error.h"
+#include "tests/cli/commands/command_fixture.h"
+
+namespace lignum::cli {
+
+namespace {
+
+using testing::Contains;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::MatchesRegex;
+
+TEST_F(CommandTest, AppendSaysHowMany) {
+  client_.make("app");
+  const Run done = append("one\ntwo\nthree\n");
+  EXPECT_EQ(done.outcome, ExitCode::kOk);
+  EXPECT_EQ(done.err, "3 records appended to app\n");
+  EXPECT_EQ(done.out, "");
+  ASSERT_EQ(client_.streams.at("app").records.size(), 3U);
+  EXPECT_THAT(client_.calls, Contains("flush"));
+}
+
+TEST_F(CommandTest, AppendPrintsAcksAndCopies) {
+  client_.make("app");
+  AppendOptions options;
+  options.json_acks = true;
+  EXPECT_EQ(append("x\n", options).out,
+            "{\"stream\":\"app\",\"shard\":0,\"offset\":0,\"line\":1,\"time\":\"2023-11-14T22:13:"
+            "20.000001Z\"}\n");
+  options.json_acks = false;
+  options.tee = true;
+  EXPECT_EQ(append("a\nb", options).out, "a\nb\n");
+}
+
+TEST_F(CommandTest, AppendToNoStreamSaysHowToMakeIt) {
+  const Run done = append("x\n");
+  ASSERT_FALSE(done.outcome);
+  EXPECT_EQ(done.outcome.error().code(), Errc::kNotFound);
+  EXPECT_THAT(done.outcome.error().message(), HasSubstr("logctl streams create app"));
+  AppendOptions options;
+  options.create = true;
+  EXPECT_EQ(append("x\n", options).outcome, ExitCode::kOk);
+  EXPECT_EQ(client_.streams.at("app").records.size(), 1U);
+}
+
+TEST_F(CommandTest, AppendNamesFailedAndUnknownRecords) {
+  client_.make("app");
+  client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
+    if (append == 1) return Error(Errc::kUnknownOutcome, "the deadline passed");
+    return std::nullopt;
+  };
+  const Run done = append("one\ntwo\nthree\n");
+  ASSERT_FALSE(done.outcome);
+  EXPECT_EQ(exit_code(done.outcome.error().code()), ExitCode::kUnknown);
+  EXPECT_THAT(done.outcome.error().message(),
+              MatchesRegex("line 2 of .* may or may not be appended; the deadline passed; nothing "
+                           "was read from line 3 of .* on. See with 'logctl tail -n 1 app' whether "
+                           "line 2 of .* is there, and append your input again from the first that "
+                           "is not"));
+  EXPECT_THAT(done.err, HasSubstr("1 unknown"));
+}
+
+// What is behind them was sent before the first of them failed.
+TEST_F(CommandTest, AppendNamesTheLinesThatAreMissingAndSaysHowToGoOn) {
+  client_.make("app");
+  client_.replies_at_flush = true;
+  std::uint64_t first = 2;
+  std::uint64_t last = 5;
+  client_.outcome = [&](std::uint64_t append) -> std::optional<Error> {
+    if (append >= first && append <= last) return Error(Errc::kNoSpace, "the disk is full");
+    return std::nullopt;
+  };
+  AppendOptions options;
+  options.stream = "app";
+  options.input.format = ingest::InputFormat::kJson;
+  const std::string one = file("{}\n{}\n\n{}\n");
+  const std::string two = file("{}\n\n{}\n{}\n");
+  options.files = {one, two, one};
+  last = 99;
+  const Run end = run(&run_append, options);
+  ASSERT_FALSE(end.outcome);
+  EXPECT_EQ(exit_code(end.outcome.error().code()), ExitCode::kUnavailable);
+  EXPECT_EQ(end.outcome.error().message(),
+            fmt::format("line 4 of {0}, lines 1 to 4 of {1}, lines 1 to 4 of {0} are not appended; "
+                        "the disk is full. To continue, append the rest: tail -n +4 '{0}' | logctl "
+                        "append app (with the same flags), then the files after it: '{1}' '{0}'",
+                        one, two));
+  EXPECT_THAT(end.err, HasSubstr("2 records appended to app, 7 failed"));
+  // Another shard took what came behind: the rest is not all that is missing.
+  first = 10;
+  last = 10;
+  options.files = {two};
+  const Run hole = run(&run_append, options);
+  ASSERT_FALSE(hole.outcome);
+  EXPECT_EQ(hole.outcome.error().message(),
+            fmt::format("line 3 of {} is not appended; the disk is full. Append it again", two));
+}
+
+// "Again" would be wrong for lines that are not named, and of several shards one may hold what
+// another does not.
+TEST_F(CommandTest, AppendSaysWhatIsAppendedWhereItDoesNotNameAllThatIsMissing) {
+  client_.make("app", 2);
+  client_.replies_at_flush = true;
+  std::uint64_t step = 2;
+  Errc code = Errc::kTimeout;
+  std::uint64_t begin = 3;
+  client_.outcome = [&](std::uint64_t append) -> std::optional<Error> {
+    if (append >= begin && (append - begin) % step == 0) return Error(code, "no answer");
+    return std::nullopt;
+  };
+  std::string text;
+  for (int i = 0; i < 20; ++i) text += "x\n";
+  const std::string failed = append(text).outcome.error().message();
+  EXPECT_THAT(failed, MatchesRegex("line 4 of .*, line 12 of [^,]* and 4 more are not appended; no "
+                                   "answer. Everything before line 4 of .* is appended; after it, "
+                                   "-o json lists the line of each record that is appended"));
+  code = Errc::kUnknownOutcome;
+  begin = 20;
+  EXPECT_THAT(
+      append(text).outcome.error().message(),
+      MatchesRegex(".* and 5 more may or may not be appended; no answer. -o json lists the "
+                   "line of each record that is appended, and 'logctl tail -n 20 app' shows "
+                   "which of the others are there"));
+  begin = 41;
+  step = 17;
+  EXPECT_THAT(append(text).outcome.error().message(),
+              MatchesRegex("line 2 of [^,]*, line 19 of .* may or may not be appended; no answer. "
+                           "See with 'logctl tail -n 19 app' which of line 2 of .* are there, and "
+                           "append those that are not"));
+}
+
+TEST_F(CommandTest, AppendReadsNothingBehindAFailure) {
+  client_.make("app");
+  client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
+    if (append == 1) return Error(Errc::kTimeout, "the deadline passed");
+    return std::nullopt;
+  };
+  AppendOptions options;
+  options.stream = "app";
+  const std::string one = file("a\nb\nc\n");
+  options.files = {one, one};
+  const Run done = run(&run_append, options);
+  ASSERT_FALSE(done.outcome);
+  EXPECT_EQ(client_.streams.at("app").records.size(), 1U);
+  EXPECT_EQ(done.outcome.error().message(),
+            fmt::format(
+                "line 2 of {0} is not appended; the deadline passed; nothing was read from line 3 "
+                "of {0} on, or from the files after it. To continue, append the rest: tail -n +2 "
+                "'{0}' | logctl append app (with the same flags), then the files after it: '{0}'",
+                one));
+}
+
+// A signal looks like the end of the input, and what was read of a line like the last one.
+TEST_F(CommandTest, AnInterruptionStoresNoHalfLine) {
+  client_.make("app");
+  const std::string pipe = directory_ + "/pipe";
+  ASSERT_EQ(::mkfifo(pipe.c_str(), 0600), 0);
+  const int end = ::open(pipe.c_str(), O_RDWR | O_CLOEXEC);
+  for (const auto& [stream, expected] :
+       {std::pair("app", std::optional<std::uint64_t>()), std::pair("app/0", std::optional(0UL))}) {
+    interrupted_ = false;
+    ASSERT_EQ(::write(end, "half", 4), 4);
+    std::thread signal([&] {
+      for (int left = 1; ::ioctl(end, FIONREAD, &left) == 0 && left > 0;) std::this_thread::yield();
+      interrupted_ = true;
+    });
+    AppendOptions options;
+    options.stream = stream;
+    options.files = {pipe};
+    options.expected_offset = expected;
+    EXPECT_EQ(run(&run_append, options).outcome, ExitCode::kInterrupted);
+    signal.join();
+  }
+  ::close(end);
+  EXPECT_THAT(client_.streams.at("app").records, IsEmpty());
+}
+
+// To go on at once would only fail again.
+TEST_F(CommandTest, AppendToAHaltedGroupIsNotToBeRetriedAtOnce) {
+  client_.make("app");
+  client_.outcome = [](std::uint64_t) { return Error(Errc::kHalted, "the group is halted"); };
+  AppendOptions options;
+  options.stream = "app";
+  options.files = {file("a\n")};
+  const Run done = run(&run_append, options);
+  ASSERT_FALSE(done.outcome);
+  EXPECT_THAT(done.outcome.error().message(), HasSubstr("Once the group accepts appends again, "));
+}
+
+TEST_F(CommandTest, AppendSaysHowTextIsAppended) {
+  client_.make("app");
+  AppendOptions options;
+  options.stream = "app";
+  options.files = {"it's hello"};
+  EXPECT_THAT(run(&run_append, options).outcome.error().message(),
+              HasSubstr("nothing is appended. Arguments after the stream are files. If you meant "
+                        "text: echo 'it'\\''s hello' | logctl append app"));
+  options.files = {"it's", "hello"};
+  EXPECT_THAT(run(&run_append, options).outcome.error().message(),
+              HasSubstr("Correct it and append it again, then the files after it: 'hello'"));
+}
+
+TEST_F(CommandTest, AppendNamesTheLineThatIsWrong) {
+  client_.make("app");
+  client_.refusal = [](const Record& record) -> std::optional<Error> {
+    if (record.value.size() > 3) return Error(Errc::kTooLarge, "the record is too large");
+    return std::nullopt;
+  };
+  const Run large = append("one\ntwo\nthree\n");
+  ASSERT_FALSE(large.outcome);
+  EXPECT_THAT(large.outcome.error().message(), HasSubstr("line 3: the record is too large"));
+  EXPECT_THAT(large.err, HasSubstr("2 records appended to app\n"));
+  AppendOptions options;
+  options.input.format = ingest::InputFormat::kJson;
+  options.input.strict = true;
+  const Run broken = append("{\"message\":\"a\"}\n{\n", options);
+  ASSERT_FALSE(broken.outcome);
+  EXPECT_THAT(broken.outcome.error().message(), HasSubstr("line 2: not JSON"));
+  options.files = {directory_ + "/missing"};
+  options.stream = "app";
+  EXPECT_EQ(run(&run_append, options).outcome.error().code(), Errc::kIo);
+}
+
+// What stood before a bad line is on disk, and the message says how to go on.
+TEST_F(CommandTest, AppendSaysHowToGoOnBehindABadLine) {
+  client_.make("app");
+  AppendOptions options;
+  options.stream = "app";
+  options.input.format = ingest::InputFormat::kJson;
+  options.input.strict = true;
+  const std::string good = file("{\"message\":\"a\"}\n{\"message\":\"b\"}\n");
+  const std::string bad = file("{\"message\":\"c\"}\n{\"x\":1,\"x\":2}\n{\"message\":\"d\"}\n");
+  options.files = {good, bad, good, "last"};
+  const Run done = run(&run_append, options);
+  ASSERT_FALSE(done.outcome);
+  EXPECT_EQ(exit_code(done.outcome.error().code()), ExitCode::kUsage);
+  EXPECT_THAT(done.outcome.error().message(),
+              HasSubstr(bad + ": line 2: an object has the member 'x' more than once"));
+  EXPECT_THAT(done.outcome.error().message(),
+              HasSubstr("the 3 records before it are appended. Correct it and append the rest: "
+                        "tail -n +2 '" +
+                        bad + "' | logctl append app"));
+  EXPECT_THAT(done.outcome.error().message(),
+              HasSubstr("then the files after it: '" + good + "' 'last'"));
+  EXPECT_EQ(client_.streams.at("app").records.size(), 3U);
+  EXPECT_THAT(client_.calls, Contains("flush"));
+}
+
+TEST_F(CommandTest, AppendSaysWhatToDoWhereTheFirstItemIsBad) {
+  client_.make("app");
+  AppendOptions options;
+  options.input.strict = true;
+  options.input.syslog = true;
+  const Run first = append("no priority\n<11>x\n", options);
+  EXPECT_THAT(first.outcome.error().message(),
+              HasSubstr("line 1: no syslog priority <0>..<191> at its start; nothing is appended. "
+                        "Correct it and append it again"));
+  options.input.syslog = false;
+  options.input.format = ingest::InputFormat::kNull;
+  client_.refusal = [](const Record& record) -> std::optional<Error> {
+    if (record.value.empty()) return Error(Errc::kTooLarge, "no");
+    return std::nullopt;
+  };
+  const Run items = append(std::string_view("a\0\0", 3), options);
+  ASSERT_FALSE(items.outcome);
+  EXPECT_THAT(items.outcome.error().message(), HasSubstr("item 2: no; the 1 record before it is"));
+  EXPECT_THAT(items.outcome.error().message(), HasSubstr("tail -z -n +2 '"));
+}
+
+// "The rest" would be wrong where something before it is missing.
+TEST_F(CommandTest, AppendClaimsNothingOfRecordsThatFailedBeforeABadLine) {
+  client_.make("app");
+  client_.replies_at_flush = true;
+  client_.outcome = [](std::uint64_t append) -> std::optional<Error> {
+    if (append == 1) return Error(Errc::kUnknownOutcome, "the deadline passed");
+    return std::nullopt;
+  };
+  AppendOptions options;
+  options.input.strict = true;
+  options.input.syslog = true;
+  const Run done = append("<11>a\n<11>b\n<11>c\nd\n", options);
+  ASSERT_FALSE(done.outcome);
+  EXPECT_THAT(done.outcome.error().message(),
+              HasSubstr("line 4: no syslog priority <0>..<191> at its start; line 2 of "));
+  EXPECT_THAT(done.outcome.error().message(),
+              HasSubstr("may or may not be appended; the deadline passed. See with 'logctl tail"));
+}
+
+TEST_F(CommandTest, AppendOfOneBatchNamesTheLineToo) {
+  client_.make("app");
+  AppendOptions options;
+  options.stream = "app/0";
+  options.expected_offset = 0;
+  options.input.format = ingest::InputFormat::kJson;
+  options.input.strict = true;
+  const Run done = append("{\"message\":\"a\"}\n[1]\n", options);
+  ASSERT_FALSE(done.outcome);
+  EXPECT_THAT(done.outcome.error().message(),
+              HasSubstr("line 2: not a JSON object; nothing is appended"));
+  EXPECT_EQ(client_.streams.at("app").records.size(), 0U);
+}
+
+TEST_F(CommandTest, AppendWithAnExpectedOffsetIsOneBatchOrNothing) {
+  client_.make("app", 2);
+  AppendOptions options;
+  options.stream = "app/1";
+  options.expected_offset = 0;
+  EXPECT_EQ(append("a\nb\n", options).outcome, ExitCode::kOk);
+  const Run again = append("c\n", options);
+  ASSERT_FALSE(again.outcome);
+  EXPECT_EQ(exit_code(again.outcome.error().code()), ExitCode::kConflict);
+  options.stream = "app";
+  EXPECT_EQ(append("c\n", options).outcome.error().code(), Errc::kInvalidArgument);
+  options.stream = "app/1";
+  options.expected_offset.reset();
+  EXPECT_EQ(append("c\n", options).outcome.error().code(), Errc::kInvalidArgument);
+  EXPECT_EQ(client_.streams.at("app").records.size(), 2U);
+}
+
+TEST_F(CommandTest, AppendWithAnExpectedOffsetMakesTheStreamWhereAsked) {
+  AppendOptions options;
+  options.stream = "new/0";
+  options.expected_offset = 0;
+  EXPECT_THAT(append("a\n", options).outcome.error().message(),
+              HasSubstr("logctl streams create new'"));
+  options.create = true;
+  options.expected_offset = 5;
+  EXPECT_EQ(append("a\n", options).outcome.error().code(), Errc::kOffsetMismatch);
+  options.expected_offset = 0;
+  options.stream = "new/2";
+  EXPECT_THAT(append("a\n", options).outcome.error().message(),
+              HasSubstr("logctl streams create new --shards 3'"));
+  EXPECT_THAT(client_.streams, IsEmpty());
+  options.stream = "new/0";
+  EXPECT_EQ(append("a\n", options).outcome, ExitCode::kOk);
+  EXPECT_EQ(client_.streams.at("new").records.size(), 1U);
+}
+
+TEST_F(CommandTest, AppendOfOneBatchNamesItsLimit) {
+  client_.make("app");
+  AppendOptions options;
+  options.stream = "app/0";
+  options.expected_offset = 0;
+  std::string text;
+  for (int i = 0; i < 9; ++i) text += std::string(1000000, 'x') + "\n";
+  const Run done = append(text, options);
+  ASSERT_FALSE(done.outcome);
+  EXPECT_THAT(done.outcome.error().message(),
+              HasSubstr("line 9: the input is too large for one batch: 9000000 bytes up to here"));
+  EXPECT_THAT(client_.streams.at("app").records, IsEmpty());
+  // What the client counts is nothing that the user wrote.
+  client_.refusal = [](const Record&) { return Error(Errc::kTooLarge, "195 bytes are too many"); };
+  EXPECT_EQ(append("a\nb\nc\n", options).outcome.error().message(),
+            "3 records do not fit in one batch of at most 8 MiB; nothing is appended");
+  EXPECT_EQ(append(std::string(1000000, 'x'), options).outcome.error().message(),
+            "195 bytes are too many; nothing is appended");
+}
+
+}  // namespace
+
+}  // namespace lignum::cli
